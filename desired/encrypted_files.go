@@ -32,14 +32,18 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 	if !known {
 		var err error
 		if data, err = readFile(c.fsys, name); err != nil {
-			problem := readError(err)
+			problem, missing := readError(err), path.Join(c.prefix, name)
 			if errors.Is(err, fs.ErrNotExist) && c.environmentName != "" {
-				problem += "; create " + sanitize(path.Join(c.prefix, EnvironmentPath(c.environmentName, name))) + " with `jaco bootstrap secret`"
+				missing = path.Join(c.prefix, EnvironmentPath(c.environmentName, name))
+				problem += "; create " + sanitize(missing) + " with `jaco bootstrap secret`"
 				if c.preview != nil {
 					problem += " (env/@previews/ selects all previews)"
 				}
 			}
 			rep.addf(at.line, at.name, "%s: %s", quoted(name), problem)
+			if errors.Is(err, fs.ErrNotExist) {
+				(*rep.problems)[len(*rep.problems)-1].MissingSecret = missing
+			}
 			return none, nil, false
 		}
 		c.envFiles[layer] = data

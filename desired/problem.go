@@ -34,6 +34,9 @@ type Problem struct {
 	Message string
 	// Grantable is set if the problem is only a privilege that an `allow` entry in trust.yaml can grant.
 	Grantable bool `json:"-"`
+	// MissingSecret is set if the problem is an encrypted file that does not exist. It is the path in the repository at
+	// which to create the file.
+	MissingSecret string `json:"-"`
 }
 
 // String formats the problem as "file:line: field: message".
@@ -63,6 +66,17 @@ func (ps Problems) Error() string {
 		lines[i] = p.String()
 	}
 	return strings.Join(lines, "\n")
+}
+
+// MissingSecrets returns the sorted paths of the encrypted files that do not exist.
+func (ps Problems) MissingSecrets() (paths []string) {
+	for _, p := range ps {
+		if p.MissingSecret != "" {
+			paths = append(paths, p.MissingSecret)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
 
 // Grantable reports whether `allow` entries in trust.yaml can solve all problems.

@@ -41,7 +41,7 @@ func (i Ignored) describe() string {
 	case IgnoredMoved:
 		return "may have moved files here that are unapproved, or approved under a weaker rule"
 	case IgnoredUnseen:
-		return "its diff does not show every file that changes here"
+		return "its signature does not count, because the deployment also gets files that the commit does not change"
 	case IgnoredFork:
 		return "merges commits that may be based on unapproved content"
 	case IgnoredMixed:

@@ -120,8 +120,8 @@ func restoreStep(v *verified.View, a, old *verified.Accepted, backups map[string
 		commands = append(commands, "jaco bootstrap restore volume "+status.ShellQuote(name+"/"+volume)+" --backup "+saved)
 	}
 	return status.Step{
-		Text:    "To return your clone to the old image and to the data from before the update",
-		Command: strings.Join(commands, " && "),
+		Text:    "To return to the old image and to the data from before the update, in a clone",
+		Command: strings.Join(commands, " && ") + " --sign",
 	}
 }
 

@@ -30,7 +30,7 @@ func RevertSteps(v *verified.View, a *verified.Accepted, recorded cluster.Deploy
 		return []status.Step{{Text: "The release has changed files that other environments share, " +
 			"so read `jaco status plan` before you push a revert."}}
 	}
-	return []status.Step{{Text: "To commit a revert in a clone, and see its plan before you push",
+	return []status.Step{{Text: "To review, sign and push a revert in a clone",
 		Command: revert.Command()}}
 }
 

@@ -132,3 +132,8 @@ func Printable(line string) string {
 	}
 	return out.String()
 }
+
+// DiffFile returns the review of a file that belongs to no unit.
+func DiffFile(src signing.Source, change signing.FileChange) (File, error) {
+	return diffFile(src, change)
+}

@@ -9,6 +9,17 @@ import (
 // PullCommand updates a clone, and keeps its edits.
 const PullCommand = "git pull -q --rebase --autostash -S"
 
+// PushCommand pushes a new commit, also if a bot has pushed meanwhile.
+const PushCommand = PullCommand + " && git push"
+
+// SignEditsCommand returns the command that shows, signs and pushes the edits of a clone. The message may be "".
+func SignEditsCommand(message string) string {
+	if message == "" {
+		return "jaco audit review . --sign"
+	}
+	return "jaco audit review . --sign -m " + ShellQuote(message)
+}
+
 // Revert returns the files of one deployment to a revision. Unlike git revert, it leaves other deployments alone, and
 // the folders of other environments.
 type Revert struct {
@@ -20,11 +31,10 @@ type Revert struct {
 	To     signing.Hash
 }
 
-// Command returns the command that commits the revert, and shows the plan.
+// Command returns the command that shows the revert, and signs and pushes it after a confirmation.
 func (r Revert) Command() string {
 	message := "Return " + signing.QualifiedName(r.Folder, r.Environment) + " to " + r.To.Short()
-	commit := "git commit -q -S -m " + ShellQuote(message)
-	return PullCommand + " && " + r.StageCommand() + " && " + commit + " && jaco status plan"
+	return PullCommand + " && " + r.StageCommand() + " && " + SignEditsCommand(message)
 }
 
 // StageCommand returns the command that only changes and stages the files.

@@ -41,6 +41,14 @@ func (a *Accepted) HasNewPassword(earlier *Accepted) bool {
 	})
 }
 
+// IsDatabasePassword reports whether a service gets the password of a database from one variable of an encrypted file.
+// An empty key selects the whole file.
+func IsDatabasePassword(s *desired.Service, file desired.EncryptedFile, key string) bool {
+	id := identifyEncrypted(file, key)
+	values := slices.Collect(maps.Values(passwordsOf(&s.Container)))
+	return id != "" && slices.ContainsFunc(values, func(value string) bool { return strings.Contains(value, id) })
+}
+
 // passwordsOf returns a text that identifies the value of each password variable. NAME_FILE counts as NAME.
 func passwordsOf(c *desired.Container) map[string]string {
 	passwords := map[string]string{}

@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/plan"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
@@ -183,7 +183,7 @@ func (r *importReport) nextCommands() (commands []string) {
 	if _, changed := r.Files[stackimport.TrustFile]; changed {
 		commands = append(commands, `git commit -S -m "Grant privileges to the imported stacks" trust.yaml`)
 	}
-	return append(commands, "git add --all", `git commit -S -m "Import the stacks"`, worktree.Push("git"), "sh "+r.script)
+	return append(commands, "git add --all", `git commit -S -m "Import the stacks"`, status.PushCommand, "sh "+r.script)
 }
 
 // importAgainHint sets the written files aside. The import does not overwrite them, because they may have been edited.

@@ -3,6 +3,7 @@ package approve
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 
 // reviewGroup is what one confirmation covers.
 type reviewGroup struct {
+	unit     string // set for the waiting change of one unit
 	sections []reviewSection
 	tags     []reviewTag // empty if a tag would not help
 	question string      // %s stands for the scopes of the approval tags
@@ -123,24 +125,25 @@ func listTag(tags []reviewTag) reviewTag {
 	}
 }
 
-// signGroup signs and pushes the tags of one question, as one list where the clusters read lists.
-func (s *reviewSession) signGroup(ctx context.Context, tags []reviewTag) error {
+// signGroup signs and pushes the tags of one question, as one list where the clusters read lists. The outcomes of the
+// tags are those of the given key.
+func signGroup(ctx context.Context, b *branchForecaster, tags []reviewTag, key string, out io.Writer) error {
 	size := signing.MaxListed
-	if len(tags) > 1 && !s.branch.readsLists(tags) {
+	if len(tags) > 1 && !b.readsLists(tags) {
 		size = 1
-		fmt.Fprintf(s.out, "Signing %d tags. One tag is enough if the review can ask their cluster, and all of its nodes are upgraded.\n", len(tags))
+		fmt.Fprintf(out, "Signing %d tags. One tag is enough if the review can ask their cluster, and all of its nodes are upgraded.\n", len(tags))
 	}
 	var lists []reviewTag
 	for some := range slices.Chunk(tags, size) {
 		lists = append(lists, listTag(some))
 	}
-	ids, err := pushTags(ctx, s.repo, lists, func(ids []signing.Hash) error { return checkSigned(s.out, s.branch, tags, lists[0], ids[0], s.key) })
+	ids, err := pushTags(ctx, b.repo, lists, func(ids []signing.Hash) error { return checkSigned(out, b, tags, lists[0], ids[0], key) })
 	if err != nil {
 		return err
 	}
-	s.branch.addTags(ids)
+	b.addTags(ids)
 	for _, tag := range lists {
-		fmt.Fprintf(s.out, "Pushed the tag %s\n", tag.name)
+		fmt.Fprintf(out, "Pushed the tag %s\n", tag.name)
 	}
 	return nil
 }

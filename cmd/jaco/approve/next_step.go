@@ -13,30 +13,26 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
-// reportApprovals prints what to do after approval tags were pushed. It checks the branch again, because a node runs only
-// the newest content, and a change that arrived during the review therefore holds back the reviewed change.
-func reportApprovals(ctx context.Context, client *rpc.Client, r *clusterReviewer, pushed []reviewTag, out io.Writer) {
+// reportSuperseded checks the branch after approval tags were pushed, and returns the tags that can still start
+// something. A node runs only the newest content, so a change that arrived during the review holds back the reviewed change.
+func reportSuperseded(ctx context.Context, client *rpc.Client, r *clusterReviewer, pushed []reviewTag, out io.Writer) (current []reviewTag) {
 	cli.AwaitHead(ctx, client)
 	st, err := client.Status(ctx)
 	if err != nil {
 		fmt.Fprintf(out, "Cannot check whether a newer change has arrived: %s\n", review.Printable(err.Error()))
-		printFollowCommand(out, r)
-		return
+		return pushed
 	}
-	superseded := 0
 	for _, tag := range pushed {
 		newer := supersedingChange(r.status, st, tag)
 		if newer == nil {
+			current = append(current, tag)
 			continue
 		}
-		superseded++
 		fmt.Fprintf(out, "Your approval of %s starts nothing, because commit %.12s arrived during the review, and waits too.\n",
 			tag.scope, review.Printable(newer.Revision))
 		fmt.Fprintf(out, "To review it, run: %s\n", verified.ApproveCommand(tag.scope))
 	}
-	if superseded < len(pushed) {
-		printFollowCommand(out, r)
-	}
+	return current
 }
 
 // supersedingChange returns the waiting change that has replaced the change which a tag approves, or nil. The two

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -262,6 +263,7 @@ func (t pullRequestTask) review(ctx context.Context, s *reviewSession) error {
 	if base, err = s.repo.Branch(ctx, t.base); err != nil { // the fetch may have moved the branch
 		return err
 	}
+	t.fetchHead(ctx, s)
 	fork, head, err := s.repo.Fork(ctx, base, t.head)
 	if err != nil {
 		return err
@@ -278,6 +280,17 @@ func (t pullRequestTask) review(ctx context.Context, s *reviewSession) error {
 		_, err = s.present(ctx, groups)
 	}
 	return err
+}
+
+// fetchHead fetches the pull request's branch, if it is on origin. A script keeps a branch that the clone already has,
+// because it may have checked that commit.
+func (t pullRequestTask) fetchHead(ctx context.Context, s *reviewSession) {
+	branch, isRemote := strings.CutPrefix(t.head, "origin/")
+	_, missing := localgit.ResolveCommit(ctx, s.repo.Dir, t.head)
+	if isRemote && (missing != nil || !s.unattended) {
+		// The argument may also be an expression, such as origin/fix~1.
+		_, _ = s.repo.Output(ctx, "fetch", "--quiet", "--no-tags", "origin", "+refs/heads/"+branch+":refs/remotes/origin/"+branch)
+	}
 }
 
 // nodeStatus returns the status of the cluster whose state is known, or nil.

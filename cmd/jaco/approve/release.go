@@ -29,11 +29,16 @@ type releaser struct {
 	source    signing.Hash // the commit with the tags
 	running   signing.Hash // the commit that the source environment runs
 	out       io.Writer
+
+	// isFollowed is set if the caller waits for the rollout. The field released then gets the pushed change.
+	isFollowed bool
+	released   []reviewTag
 }
 
 // releaseDraft is a release on top of one head of the branch.
 type releaseDraft struct {
-	commit localgit.FileCommit
+	commit localgit.Commit // has one edit
+	images string          // the new content of images.env
 	branch *branchForecaster
 	group  reviewGroup // has one tag
 	open   []review.ReleaseApproval
@@ -52,7 +57,10 @@ func (t releaseTask) review(ctx context.Context, s *reviewSession) error {
 		if err != nil {
 			return err
 		}
-		return s.reviewRelease(ctx, r)
+		if err := s.reviewRelease(ctx, r); err != nil {
+			return err
+		}
+		return s.followRollouts(ctx, client, r.cluster.Node.Environments, r.released)
 	})
 }
 
@@ -107,7 +115,11 @@ func (r *releaser) draft(ctx context.Context) (*releaseDraft, error) {
 	if err != nil || release == nil {
 		return nil, err
 	}
-	d := &releaseDraft{commit: localgit.FileCommit{Parent: base.Commit, Path: release.Path, Data: []byte(release.Text), Message: release.Message}}
+	edit, err := localgit.StoreFile(ctx, r.repo.Dir, release.Path, []byte(release.Text))
+	if err != nil {
+		return nil, err
+	}
+	d := &releaseDraft{commit: localgit.Commit{Parent: base.Commit, Edits: []localgit.Edit{edit}, Message: release.Message}, images: release.Text}
 	head, err := d.commit.Draft(ctx, r.repo.Dir)
 	if err != nil {
 		return nil, err
@@ -185,8 +197,13 @@ func (s *reviewSession) reviewRelease(ctx context.Context, r *releaser) error {
 		r.printNothingToRelease()
 		return nil
 	}
-	renderReview(s.out, d.group.sections...)
 	key := s.repo.ConfiguredKey(ctx)
+	if key != "" && s.sign {
+		if err := r.checkSigner(d, key); err != nil {
+			return err
+		}
+	}
+	renderReview(s.out, d.group.sections...)
 	if key != "" {
 		if err := r.showOutcome(d, key); err != nil {
 			return err
@@ -199,6 +216,7 @@ func (s *reviewSession) reviewRelease(ctx context.Context, r *releaser) error {
 	if !s.confirm(d.group) {
 		return errNotSigned
 	}
+	r.isFollowed = !s.unattended
 	return r.push(ctx, d, key)
 }
 
@@ -216,27 +234,35 @@ func (r *releaser) printNothingToRelease() {
 	}
 }
 
-// showOutcome prints the effect of a key's signature. It returns an error if the signature cannot help.
-func (r *releaser) showOutcome(d *releaseDraft, key string) error {
+// checkSigner returns an error unless a key's signer may approve a draft.
+func (r *releaser) checkSigner(d *releaseDraft, key string) error {
 	signer, err := d.branch.trust.KeySigner(key, time.Now())
 	if err != nil {
 		return cli.WithHint(fmt.Errorf("trust.yaml does not accept your key: %w", err), unknownKeyHint)
+	}
+	if eligible := r.eligibleSigners(d); !slices.Contains(eligible, signer.Signer) {
+		return fmt.Errorf("you (%s) may not approve the images of %s; ask %s", signer.Signer, r.name(), signing.AwaitedSigners(1, eligible))
+	}
+	return nil
+}
+
+// showOutcome prints the effect of a key's signature. It returns an error if the signature cannot help.
+func (r *releaser) showOutcome(d *releaseDraft, key string) error {
+	if err := r.checkSigner(d, key); err != nil {
+		return err
 	}
 	o := d.predict(key)
 	fmt.Fprintln(r.out, "With your approval:")
 	RenderOutcome(r.out, o, "")
 	fmt.Fprintln(r.out)
-	eligible := r.eligibleSigners(d)
-	switch {
-	case o.State == review.Refused:
+	if o.State == review.Refused {
 		return fmt.Errorf("nothing was pushed, because the cluster would refuse the release of %s", r.name())
-	case !slices.Contains(eligible, signer.Signer):
-		return fmt.Errorf("you (%s) may not approve the images of %s; ask %s", signer.Signer, r.name(), signing.AwaitedSigners(1, eligible))
 	}
 	return nil
 }
 
 // eligibleSigners returns the signers who may approve a draft.
 func (r *releaser) eligibleSigners(d *releaseDraft) []string {
-	return d.branch.trust.In(r.promotion.To).AlsoApproves(d.commit.Path, d.commit.Path, signing.Unit{}, time.Now()).Eligible
+	file := d.commit.Edits[0].Path
+	return d.branch.trust.In(r.promotion.To).AlsoApproves(file, file, signing.Unit{}, time.Now()).Eligible
 }

@@ -24,7 +24,7 @@ func openApprovals(b *branchForecaster, head signing.Hash, unit string) []review
 // otherBuildNotes returns a note for each open release of another build than the draft's, unless that build is unfit.
 func (r *releaser) otherBuildNotes(d *releaseDraft) (notes []string) {
 	for _, open := range d.open {
-		if open.Images == string(d.commit.Data) || r.cluster.Status.UnfitBuild(open.Unit, open.NewTags).Reason != "" {
+		if open.Images == d.images || r.cluster.Status.UnfitBuild(open.Unit, open.NewTags).Reason != "" {
 			continue
 		}
 		b := d.branch

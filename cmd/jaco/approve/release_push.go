@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/review"
@@ -13,13 +12,10 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// maxReleaseAttempts limits how often a release is signed again, because a bot has pushed meanwhile.
-const maxReleaseAttempts = 5
-
 // push signs a reviewed release, and pushes it. The parameter shownKey is the key whose outcome was shown, or "".
 func (r *releaser) push(ctx context.Context, d *releaseDraft, shownKey string) error {
 	for attempt := 1; ; attempt++ {
-		commit, key, err := d.sign(ctx)
+		commit, key, err := signCommit(ctx, d.branch, d.commit)
 		if err != nil {
 			return err
 		}
@@ -35,7 +31,7 @@ func (r *releaser) push(ctx context.Context, d *releaseDraft, shownKey string) e
 		}
 		refusal := pushToBranch(ctx, r.repo, commit, d.branch.Name)
 		if refusal == nil {
-			r.printPushed(commit, d.branch.Name, outcome)
+			r.reportPush(d, commit, outcome)
 			return nil
 		}
 		next, err := r.draft(ctx)
@@ -49,28 +45,11 @@ func (r *releaser) push(ctx context.Context, d *releaseDraft, shownKey string) e
 			return fmt.Errorf("nothing was pushed, because %s has changed during the review; run the command again", r.name())
 		case next.commit.Parent == d.commit.Parent:
 			return r.pushPullRequest(ctx, d, commit, refusal)
-		case attempt == maxReleaseAttempts:
+		case attempt == maxPushAttempts:
 			return cli.WithHint(refusal, "Other pushes keep moving the branch. Run the command again.")
 		}
 		d = next
 	}
-}
-
-// sign creates the release's commit, and returns it with the fingerprint of its key.
-func (d *releaseDraft) sign(ctx context.Context) (id signing.Hash, key string, err error) {
-	repo := d.branch.repo
-	if id, err = d.commit.Sign(ctx, repo.Dir); err != nil {
-		return id, "", cli.WithHint(err, signingHint)
-	}
-	commit, err := signing.ReadCommit(repo, id)
-	if err != nil {
-		return id, "", err
-	}
-	by, err := d.branch.trust.SignerOf(commit, time.Now())
-	if err != nil {
-		return id, "", cli.WithHint(fmt.Errorf("nothing was pushed, because trust.yaml does not accept your signature: %w", err), unknownKeyHint)
-	}
-	return id, by.Key, nil
 }
 
 // pushTag pushes the approval of a release, as a tag on its signed commit.
@@ -90,7 +69,7 @@ func (r *releaser) pushApproval(ctx context.Context, d *releaseDraft, commit sig
 	if err != nil {
 		return err
 	}
-	isRepeated := func(a review.ReleaseApproval) bool { return a.Signer == by.Signer && a.Images == string(d.commit.Data) }
+	isRepeated := func(a review.ReleaseApproval) bool { return a.Signer == by.Signer && a.Images == d.images }
 	if slices.ContainsFunc(d.open, isRepeated) {
 		fmt.Fprintln(r.out, "You have already approved this release.")
 	} else if err := r.pushTag(ctx, d, commit); err != nil {
@@ -98,8 +77,12 @@ func (r *releaser) pushApproval(ctx context.Context, d *releaseDraft, commit sig
 	} else if isFinished, err := r.finishAfterTag(ctx, d, key); isFinished || err != nil {
 		return err
 	}
+	next := r.command(r.source)
+	if r.isFollowed && r.cluster.Deployment(r.promotion.Target()) != nil { // the cluster lists the release
+		next = reviewCommand
+	}
 	fmt.Fprintf(r.out, "The release reaches %s with its last approval. To give the next one, %s runs: %s\n",
-		d.branch.Name, review.Printable(signing.AwaitedSigners(1, o.Eligible)), r.command(r.source))
+		d.branch.Name, awaitedSigner(o), next)
 	return nil
 }
 
@@ -126,10 +109,7 @@ func (r *releaser) pushPullRequest(ctx context.Context, d *releaseDraft, commit 
 	if pushToBranch(ctx, r.repo, commit, branch) != nil {
 		return refusal
 	}
-	fmt.Fprintf(r.out, "The git host refuses a push to %s:\n", d.branch.Name)
-	for line := range strings.Lines(refusal.Error()) {
-		fmt.Fprintln(r.out, "  "+review.Printable(strings.TrimSpace(line)))
-	}
+	printRefusal(r.out, d.branch.Name, refusal)
 	if err := r.pushTag(ctx, d, commit); err != nil {
 		return err
 	}
@@ -137,10 +117,14 @@ func (r *releaser) pushPullRequest(ctx context.Context, d *releaseDraft, commit 
 	return nil
 }
 
-func (r *releaser) printPushed(commit signing.Hash, branch string, o review.Outcome) {
-	fmt.Fprintf(r.out, "Pushed %s to %s\n", commit.Short(), branch)
+func (r *releaser) reportPush(d *releaseDraft, commit signing.Hash, o review.Outcome) {
+	fmt.Fprintf(r.out, "Pushed %s to %s\n", commit.Short(), d.branch.Name)
 	if o.State == review.Waits {
 		fmt.Fprintf(r.out, "The release waits. For the next step, run: jaco status %s\n", r.name())
+		return
+	}
+	if r.isFollowed {
+		r.released = []reviewTag{{scope: r.name(), outcome: tagOutcome{outcomes: []review.Outcome{o}}, staysRolledBack: d.group.tags[0].staysRolledBack}}
 		return
 	}
 	fmt.Fprintf(r.out, "To follow the result, run: jaco status %s --wait --revision %s\n", r.name(), commit.Short())

@@ -1,49 +1,62 @@
 package approve
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"io/fs"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/gitsync/images"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// waitingReleases returns a line for each selected release that the cluster reports.
+// selectedReleases returns the selected releases that the cluster reports.
+func (r *clusterReviewer) selectedReleases() []status.ProposedRelease {
+	return slices.DeleteFunc(slices.Clone(r.status.Sync.Releases), func(p status.ProposedRelease) bool { return !r.selects(p.Deployment) })
+}
+
+// waitingReleases returns a line for each selected release. It has the command that approves the release, if the
+// reviewer can give the next approval.
 func waitingReleases(ctx context.Context, client *rpc.Client, r *clusterReviewer) (lines []string) {
-	for _, proposed := range r.status.Sync.Releases {
-		folder, to := signing.SplitUnitName(r.status.Cluster.Environments, proposed.Deployment)
-		if isSelected := r.unit == "" || r.unit == proposed.Deployment || r.folder == folder; !isSelected {
+	for _, proposed := range r.selectedReleases() {
+		release, signers := releaseForReviewer(ctx, client, r, proposed, nil)
+		if release == nil {
+			lines = append(lines, describeRelease(r, proposed))
 			continue
 		}
-		line := askForRelease(ctx, client, r, images.Promotion{Folder: folder, To: to}, proposed.Revision)
-		lines = append(lines, review.Printable(cmp.Or(line, signing.QualifiedName(folder, to)+": "+proposed.String()+".")))
+		lines = append(lines, review.Printable(fmt.Sprintf("A release of %s is approved by %s, and waits for you. To review it, run: %s",
+			release.name(), cluster.ListNames(signers), release.command(release.source))))
 	}
 	return lines
 }
 
-// askForRelease verifies a release, and returns a line with the command that approves it. The result is "" unless the
-// reviewer can give the next approval.
-func askForRelease(ctx context.Context, client *rpc.Client, r *clusterReviewer, target images.Promotion, revision string) string {
-	promotion, source, found := findPromotion(r.branch, target, revision)
+func describeRelease(r *clusterReviewer, proposed status.ProposedRelease) string {
+	folder, to := signing.SplitUnitName(r.status.Cluster.Environments, proposed.Deployment)
+	return review.Printable(signing.QualifiedName(folder, to) + ": " + proposed.String() + ".")
+}
+
+// releaseForReviewer verifies a release that the cluster reports, and returns it with the signers who have approved it.
+// The result is nil unless the reviewer can give the next approval.
+func releaseForReviewer(ctx context.Context, client *rpc.Client, r *clusterReviewer, proposed status.ProposedRelease,
+	out io.Writer) (_ *releaser, signers []string) {
+	folder, to := signing.SplitUnitName(r.status.Cluster.Environments, proposed.Deployment)
+	promotion, source, found := findPromotion(r.branch, images.Promotion{Folder: folder, To: to}, proposed.Revision)
 	if !found {
-		return ""
+		return nil, nil
 	}
-	release, err := newReleaser(ctx, client, r.repo, promotion, source.String(), nil)
+	release, err := newReleaser(ctx, client, r.repo, promotion, source.String(), out)
 	if err != nil {
-		return ""
+		return nil, nil
 	}
-	signers := release.otherApprovers(ctx)
-	if len(signers) == 0 {
-		return ""
+	if signers = release.otherApprovers(ctx); len(signers) == 0 {
+		return nil, nil
 	}
-	return fmt.Sprintf("A release of %s is approved by %s, and waits for you. To review it, run: %s",
-		release.name(), cluster.ListNames(signers), release.command(source))
+	return release, signers
 }
 
 // findPromotion sets p.From to the environment whose images a release's commit promotes. It also returns the commit in
@@ -83,7 +96,7 @@ func (r *releaser) otherApprovers(ctx context.Context) (signers []string) {
 	counted := slices.DeleteFunc(slices.Clone(outcome.Have),
 		func(signer string) bool { return !slices.Contains(eligible, signer) })
 	for _, open := range d.open {
-		if open.Images == string(d.commit.Data) && slices.Contains(counted, open.Signer) {
+		if open.Images == d.images && slices.Contains(counted, open.Signer) {
 			signers = append(signers, open.Signer)
 		}
 	}

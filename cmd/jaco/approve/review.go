@@ -16,17 +16,16 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
 // Command returns the command "audit review". The parameter output points to the value of --output.
-func Command(global *cli.Flags, output *string) *cobra.Command {
+func Command(global *cli.Flags, output *string, follow Follower) *cobra.Command {
 	var flags reviewFlags
 	cmd := &cobra.Command{
-		Use:   "review [DEPLOYMENT[/SERVICE]|cluster|trust]",
-		Short: "Show and sign an approval, a rollback or another request",
+		Use:   "review [. | DEPLOYMENT[/SERVICE] | cluster | trust]",
+		Short: "Show and sign your edits, an approval, a rollback or another request",
 		Long: `Show the changes that wait for approval: dangerous changes first, then the
 commits and their signers, the old and new values, and the diff. Run the command
 in your clone of the fleet repository. The cluster only names the two commits,
@@ -43,6 +42,16 @@ With --yes, sign without asking.
 A change of several environments or deployments is shown once, and takes one
 question and one tag. To approve only a part, name it, as in shop@staging.
 
+At a terminal, --sign also asks about the releases and one-off commands that wait
+for you, skips what you have signed, and waits for the rollouts. Piped input with
+a deployment's name approves the change of its first environment, and the same
+change elsewhere.
+
+With ".", review the uncommitted edits of the clone. With --sign, commit what was
+shown with your git, push it, and wait for the rollouts. Edits of trust.yaml go
+first, with the next version. The command asks for missing secrets. If the branch
+is protected, it pushes another branch for a pull request.
+
 With --head, review the merge of a pull request into the current branch instead.
 That needs no cluster, but uses the selected cluster's state if a node answers.
 If piped input has only one answer, that answer applies to all questions.
@@ -53,8 +62,7 @@ signed commit. If the release needs more approvals, push only a tag; the last
 approver's command pushes the commit.
 
 With --rollback, --restart, --retry, --backup or --exec, request that action for
-the revision that runs, and wait for its result. Without these flags, the review
-includes the one-off commands that wait for another signer. To approve such a
+the revision that runs, and wait for its result. To approve a waiting one-off
 command with --yes or piped input, repeat it with --exec.
 
 With --withdraw, push a commit that removes the unapproved image tags which hold
@@ -62,40 +70,20 @@ back the deployment's other changes. If there are none, take back your approval
 of a release that has not reached the branch.
 
 The exit code is 1 if you decline or every tag would be ignored, and 3 if a
-request does not complete. It is 0 if there is nothing to approve.`,
-		Example: "  jaco audit review\n  jaco audit review shop@prod --sign\n  jaco audit review shop@prod --rollback --hold --sign\n" +
+request or a rollout does not complete. It is 0 if there is nothing to approve.`,
+		Example: "  jaco audit review . --sign\n  jaco audit review --sign\n  jaco audit review shop@prod --rollback --hold --sign\n" +
 			"  jaco audit review shop@prod --promote-from staging --sign\n" +
 			"  jaco audit review shop@prod/web --exec 'bin/rails db:seed' --sign\n  jaco audit review --head origin/new-login --sign",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		PreRunE: cli.ValidOutput(output),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.name, flags.service, _ = strings.Cut(append(args, "")[0], "/")
 			flags.hasExec = cmd.Flags().Changed("exec")
 			flags.output = *output
-			task, err := flags.selectTask()
-			if err != nil {
-				return err
-			}
-			repo, err := cli.OpenClone(cmd.Context(), flags.repo, cmd.ErrOrStderr())
-			if err != nil {
-				return err
-			}
-			defer func() { err = errors.Join(err, repo.Close()) }()
-			s := reviewSession{
-				global:     global,
-				name:       flags.name,
-				repo:       repo,
-				in:         bufio.NewReader(cmd.InOrStdin()),
-				out:        cmd.OutOrStdout(),
-				output:     *output,
-				sign:       flags.sign,
-				yes:        flags.yes,
-				unattended: flags.yes || !terminal.IsTerminal(cmd.InOrStdin()),
-			}
-			return task.review(cmd.Context(), &s)
+			return runReview(cmd, global, follow, &flags)
 		},
 	}
-	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag")
+	cmd.Flags().BoolVar(&flags.sign, "sign", false, "ask for confirmation, then sign and push the tag or the commit")
 	cmd.Flags().BoolVar(&flags.yes, "yes", false, "with --sign, do not ask for confirmation")
 	cmd.Flags().BoolVar(&flags.rollback, "rollback", false, "review a return to the deployment's previous release")
 	cmd.Flags().BoolVar(&flags.rollbackOptions.Hold, "hold", false,
@@ -113,17 +101,52 @@ request does not complete. It is 0 if there is nothing to approve.`,
 	cmd.Flags().StringVar(&flags.base, "base", "", "with --head, the `branch` that the pull request is for (default: origin's default branch)")
 	cmd.Flags().StringVar(&flags.promoteFrom, "promote-from", "", "review a release of the images that this `environment` runs")
 	cmd.Flags().StringVar(&flags.revision, "revision", "", "with --promote-from, release the images of this `commit` instead")
+	cmd.Flags().StringVarP(&flags.message, "message", "m", "", "with \".\", the `text` of the commit")
 	cmd.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
 	return cmd
+}
+
+// runReview runs the task that the flags select.
+func runReview(cmd *cobra.Command, global *cli.Flags, follow Follower, flags *reviewFlags) (err error) {
+	task, err := flags.selectTask()
+	if err != nil {
+		return err
+	}
+	repo, err := cli.OpenClone(cmd.Context(), flags.repo, cmd.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, repo.Close()) }()
+	s := reviewSession{
+		global:     global,
+		follow:     follow,
+		name:       flags.name,
+		repo:       repo,
+		stdin:      cmd.InOrStdin(),
+		in:         bufio.NewReader(cmd.InOrStdin()),
+		out:        cmd.OutOrStdout(),
+		stderr:     cmd.ErrOrStderr(),
+		output:     flags.output,
+		sign:       flags.sign,
+		yes:        flags.yes,
+		unattended: flags.yes || !terminal.IsTerminal(cmd.InOrStdin()),
+	}
+	if s.sign && (!s.unattended || s.name == editsArgument) {
+		setUpSigning(cmd.Context(), repo, s.out)
+	}
+	return task.review(cmd.Context(), &s)
 }
 
 // reviewSession shows reviews to a person, and pushes the tags that they confirm.
 type reviewSession struct {
 	global *cli.Flags
+	follow Follower
 	name   string // the selected deployment, or "" for all
 	repo   *cli.Clone
-	in     *bufio.Reader
+	stdin  io.Reader
+	in     *bufio.Reader // reads the answers from stdin
 	out    io.Writer
+	stderr io.Writer
 	output string
 	sign   bool
 	yes    bool // every question is answered with yes
@@ -143,9 +166,9 @@ type reviewSession struct {
 // clusterReview is the part of a task that needs the cluster's status.
 type clusterReview func(context.Context, *rpc.Client, *clusterReviewer) error
 
-// inCluster connects to the cluster, and calls run. An urgent task waits neither for a poll of the repository nor for
-// the approval tags.
-func (s *reviewSession) inCluster(ctx context.Context, isUrgent bool, run clusterReview) error {
+// inCluster connects to the cluster, and calls run with a reviewer of the named deployment. An urgent task waits neither
+// for a poll of the repository nor for the approval tags.
+func (s *reviewSession) inCluster(ctx context.Context, name string, isUrgent bool, run clusterReview) error {
 	return cli.WithClient(s.global, func(client *rpc.Client) error {
 		if !isUrgent {
 			cli.AwaitHead(ctx, client)
@@ -159,65 +182,13 @@ func (s *reviewSession) inCluster(ctx context.Context, isUrgent bool, run cluste
 		if needsTags := node == nil || !isUrgent && mayWait; needsTags {
 			s.repo.FetchApprovals(ctx, "")
 		}
-		r, err := newClusterReviewer(ctx, s.repo, st, node, s.name)
+		r, err := newClusterReviewer(ctx, s.repo, st, node, name)
 		if err != nil {
 			return err
 		}
 		s.branch = r.branch
 		return run(ctx, client, r)
 	})
-}
-
-// waitingTask reviews the changes and commands that wait for approval.
-type waitingTask struct{}
-
-func (waitingTask) review(ctx context.Context, s *reviewSession) error {
-	return s.inCluster(ctx, false, s.reviewWaiting)
-}
-
-// reviewWaiting reviews the waiting changes, and then the waiting commands. It stops once a change is approved,
-// because that makes the commands of its deployment obsolete.
-func (s *reviewSession) reviewWaiting(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
-	groups, err := r.waiting(ctx)
-	if err != nil {
-		return err
-	}
-	s.requests = waitingRequests(r.status, r.unit)
-	commands := waitingCommands(r.status, r.unit)
-	if isEncoded(s.output) {
-		commands = nil
-	} else {
-		s.requests = append(s.requests, waitingReleases(ctx, client, r)...)
-	}
-	if len(groups) == 0 && len(commands) > 0 {
-		return s.reviewCommands(ctx, client, commands)
-	}
-	pushed, err := s.present(ctx, groups)
-	switch {
-	case len(pushed) > 0 && err == nil:
-		reportApprovals(ctx, client, r, pushed, s.out)
-		return nil
-	case len(pushed) > 0, len(commands) == 0, err != nil && !errors.Is(err, errNotSigned):
-		return err
-	}
-	commandsErr := s.reviewCommands(ctx, client, commands)
-	if s.yes { // no command was signed, so the changes decide the exit code
-		return errors.Join(err, commandsErr)
-	}
-	return commandsErr
-}
-
-// waitingRequests describes the one-off commands and rollbacks that lack an approval. An empty unit selects all deployments.
-func waitingRequests(st *status.Status, unit string) (lines []string) {
-	for i := range st.Deployments {
-		d := &st.Deployments[i]
-		for _, action := range d.Actions {
-			if action.Approve != "" && (unit == "" || unit == d.Name) {
-				lines = append(lines, terminal.Sanitize("The tag "+action.Tag+" waits for approval. To see how to approve it, run: jaco status "+d.DisplayName()))
-			}
-		}
-	}
-	return lines
 }
 
 // errNotSigned means that the reviewer has declined, or that no tag could count.
@@ -239,11 +210,10 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 		return nil, err
 	}
 	for _, g := range groups {
-		renderReview(s.out, g.sections...)
-		if len(g.tags) > 0 && g.tags[0].scope != "" {
-			if g.tags = s.showOutcomes(g.tags); len(g.tags) == 0 {
-				continue
-			}
+		if len(g.tags) == 0 || g.tags[0].scope == "" {
+			renderReview(s.out, g.sections...)
+		} else if g.tags = s.showApprovals(g); len(g.tags) == 0 {
+			continue
 		}
 		if !s.sign || len(g.tags) == 0 {
 			fmt.Fprintf(s.out, "%s\n\n", g.next)
@@ -252,7 +222,7 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 		if g.tags = s.confirmTags(g); len(g.tags) == 0 {
 			continue
 		}
-		if err := s.signGroup(ctx, g.tags); err != nil {
+		if err := signGroup(ctx, s.branch, g.tags, s.key, s.out); err != nil {
 			return pushed, err
 		}
 		pushed = append(pushed, g.tags...)
@@ -263,9 +233,10 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 	return pushed, nil
 }
 
-// showOutcomes predicts and prints the effect of approval tags. It returns the tags that may count.
-func (s *reviewSession) showOutcomes(tags []reviewTag) []reviewTag {
-	shown := map[string]bool{}
+// showApprovals prints a group with the predicted effect of its approval tags, and returns the tags that may count. With
+// --sign, it omits the diff if none can.
+func (s *reviewSession) showApprovals(g reviewGroup) []reviewTag {
+	tags, shown := g.tags, map[string]bool{}
 	for i := range tags {
 		tags[i].outcome = predictTag(s.branch, tags[i], s.key)
 		// Each tag on an unsigned commit releases the same changes.
@@ -273,10 +244,16 @@ func (s *reviewSession) showOutcomes(tags []reviewTag) []reviewTag {
 		for _, r := range tags[i].outcome.releases {
 			shown[r.Name] = !tags[i].outcome.cannotCount()
 		}
-		renderReleases(s.out, tags[i])
+	}
+	counting := slices.DeleteFunc(slices.Clone(tags), func(tag reviewTag) bool { return tag.outcome.cannotCount() })
+	if len(counting) > 0 || !s.sign {
+		renderReview(s.out, g.sections...)
+		for _, tag := range tags {
+			renderReleases(s.out, tag)
+		}
 	}
 	renderOutcomes(s.out, s.branch, tags, s.key)
-	return slices.DeleteFunc(tags, func(tag reviewTag) bool { return tag.outcome.cannotCount() })
+	return counting
 }
 
 // encodedReview is one item of `jaco audit review -o json`.

@@ -85,7 +85,10 @@ type clusterReviewer struct {
 	unit   string // "" selects all
 	// folder is set if the name has no environment. It then selects the waiting changes of all environments.
 	folder string
-	branch *branchForecaster
+	// onlyFirstChange limits such a folder to the change of its first environment, and to the same change elsewhere.
+	onlyFirstChange bool
+	omitted         []string // a line for each change that onlyFirstChange has left out
+	branch          *branchForecaster
 }
 
 // newClusterReviewer returns the reviewer for a status. The node's state is nil if the node does not provide it.
@@ -204,10 +207,10 @@ func (r *clusterReviewer) waiting(ctx context.Context) (groups []reviewGroup, er
 		}
 		groups = append(groups, g)
 	}
-	groups = joinByCommit(groups)
+	groups = joinByCommit(r.limitToFirstChange(groups))
 	var again reviewGroup
 	for _, o := range r.status.Sync.Outdated {
-		if !r.selects(o.Deployment) || o.Command == "" {
+		if !r.selects(o.Deployment) || o.Command == "" || r.omitsReapproval(o.Deployment) {
 			continue
 		}
 		c, all, err := r.compare(ctx, o.Deployment, "", "", o.Revision)
@@ -241,7 +244,7 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 		return reviewGroup{}, err
 	}
 	change.Dangers = append(change.Dangers, rollbacksElsewhere(r.status, p)...)
-	g := reviewGroup{sections: []reviewSection{{change, "Change of", commitRange(c), []string{p.Reason}}}}
+	g := reviewGroup{unit: p.Deployment, sections: []reviewSection{{change, "Change of", commitRange(c), []string{p.Reason}}}}
 	tag := approvalTag(c, c.Scope, "")
 	tag.part = c.Scope
 	if d, err := cli.SelectTarget(r.status, cli.Target{Deployment: p.Deployment}); err == nil && p.Base != "" && d.Revision != "" && d.Revision != p.Base {

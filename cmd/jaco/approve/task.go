@@ -20,6 +20,7 @@ type reviewFlags struct {
 	name, service string // the argument NAME/SERVICE
 	output        string
 	repo          string
+	message       string
 	sign, yes     bool
 
 	head, base                      string
@@ -45,6 +46,7 @@ const (
 	requestConflict  = "only one of --restart, --retry, --backup, --exec, --rollback and --head can be used"
 	rollbackConflict = "--rollback requires a deployment, and cannot be combined with --head"
 	withdrawConflict = "--withdraw cannot be combined with another action, --head or --output"
+	editsConflict    = `"." cannot be combined with another action, --head or --output`
 	releaseConflict  = "--promote-from cannot be combined with another action, --head or --output"
 )
 
@@ -58,6 +60,7 @@ func (f *reviewFlags) modes() []mode {
 		{isSet: f.hasExec, conflict: requestConflict, parse: f.requestParser(signing.ActionExec), takesService: true},
 		{isSet: f.withdraw, conflict: withdrawConflict, parse: f.parseWithdrawal},
 		{isSet: f.promoteFrom != "", conflict: releaseConflict, parse: f.parseRelease},
+		{isSet: f.name == editsArgument, conflict: editsConflict, parse: f.parseEdits},
 	}
 }
 
@@ -97,6 +100,8 @@ func (f *reviewFlags) checkOptions() error {
 		return cli.Usagef("--base requires --head")
 	case f.revision != "" && f.promoteFrom == "":
 		return cli.Usagef("--revision requires --promote-from")
+	case f.message != "" && f.name != editsArgument:
+		return cli.Usagef(`--message requires the argument "."`)
 	case f.yes && !f.sign:
 		return cli.Usagef("--yes requires --sign")
 	case f.sign && isEncoded(f.output):
@@ -157,4 +162,11 @@ func (f *reviewFlags) parseRelease() (task, error) {
 			"jaco audit review shop@prod --promote-from staging")
 	}
 	return releaseTask{promotion: p, revision: f.revision}, nil
+}
+
+func (f *reviewFlags) parseEdits() (task, error) {
+	if isEncoded(f.output) {
+		return nil, cli.Usagef("%s", editsConflict)
+	}
+	return editsTask{message: f.message}, nil
 }

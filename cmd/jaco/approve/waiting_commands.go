@@ -1,13 +1,11 @@
 package approve
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/review"
-	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
@@ -15,6 +13,8 @@ import (
 
 // waitingCommand is a one-off command that needs another approval.
 type waitingCommand struct {
+	unit       string
+	signers    []string
 	deployment string // as the request's tag names it
 	service    string
 	command    signing.Command
@@ -39,7 +39,9 @@ func waitingCommands(st *status.Status, unit string) (all []waitingCommand) {
 			p := commandRequest(parts[1]+"/"+parts[2], command, a.Revision)
 			p.notes = append(p.notes, "The tag "+a.Tag+" requests it, and "+a.Reason+".")
 			p.tag.name = fmt.Sprint(a.Tag, signing.ApprovalSeparator, tagNumber())
-			all = append(all, waitingCommand{deployment: parts[1], service: parts[2], command: command, approval: p})
+			all = append(all, waitingCommand{
+				unit: st.Deployments[i].Name, signers: a.Signers, deployment: parts[1], service: parts[2], command: command, approval: p,
+			})
 		}
 	}
 	return all
@@ -69,24 +71,19 @@ func (c *waitingCommand) commandLine() string {
 	return line + " --sign"
 }
 
-// reviewCommands shows waiting commands that the command line has not named. Only a person at a terminal can approve them,
+// listCommands shows waiting commands that the command line has not named. Only a person at a terminal can approve them,
 // because a script that expects a change would otherwise run any command that a colleague has requested.
-func (s *reviewSession) reviewCommands(ctx context.Context, client *rpc.Client, commands []waitingCommand) error {
-	signed := false
+func (s *reviewSession) listCommands(commands []waitingCommand) error {
 	for i := range commands {
 		c := &commands[i]
-		if s.sign && s.unattended {
-			renderRequest(s.out, &c.approval)
+		renderRequest(s.out, &c.approval)
+		if s.sign {
 			fmt.Fprintf(s.out, "\nA script approves only a command that it names. To approve this command, run: %s\n\n", review.Printable(c.commandLine()))
-			continue
+		} else {
+			fmt.Fprint(s.out, "\nTo sign it, add --sign.\n\n")
 		}
-		pushed, err := s.presentRequest(ctx, client, &c.approval)
-		if err != nil {
-			return err
-		}
-		signed = signed || pushed
 	}
-	if s.sign && !s.yes && !signed {
+	if s.sign && !s.yes {
 		return errNotSigned
 	}
 	return nil

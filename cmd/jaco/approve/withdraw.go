@@ -60,7 +60,11 @@ func (s *reviewSession) reviewWithdrawal(ctx context.Context, client *rpc.Client
 	if fmt.Fprintln(s.out); !s.ask("Commit this, and push it to " + review.Printable(r.branch.Name) + "?") {
 		return errNotSigned
 	}
-	change := localgit.FileCommit{Parent: r.branch.Tip, Path: w.file, Data: w.after, Message: "Withdraw the promotion of " + name}
+	edit, err := localgit.StoreFile(ctx, r.repo.Dir, w.file, w.after)
+	if err != nil {
+		return err
+	}
+	change := localgit.Commit{Parent: r.branch.Tip, Edits: []localgit.Edit{edit}, Message: "Withdraw the promotion of " + name}
 	commit, err := pushCommit(ctx, r.repo, r.branch.Name, change)
 	if err != nil {
 		return err
@@ -159,5 +163,5 @@ func (w *withdrawal) describe() []string {
 type withdrawalTask struct{}
 
 func (withdrawalTask) review(ctx context.Context, s *reviewSession) error {
-	return s.inCluster(ctx, false, s.reviewWithdrawal)
+	return s.inCluster(ctx, s.name, false, s.reviewWithdrawal)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/approve"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/show"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
@@ -47,7 +48,7 @@ func Command(global *cli.Flags) *cobra.Command {
 	cmd.Flags().IntVarP(&flags.limit, "limit", "n", 0, "list only the newest `count` entries (default: all)")
 	cmd.Flags().StringVar(&flags.kind, "type", "", "filter by entry `type`")
 	cmd.PersistentFlags().StringVarP(&flags.output, "output", "o", "table", "output `format`: table, wide, json or yaml")
-	cmd.AddCommand(approve.Command(global, &flags.output), newAuditShow(global, &flags),
+	cmd.AddCommand(approve.Command(global, &flags.output, show.FollowRollouts), newAuditShow(global, &flags),
 		newAuditTrace(global, &flags), newAuditVerify(global, &flags), newAuditExport(global))
 	return cmd
 }

@@ -15,12 +15,14 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/adopt"
+	"github.com/jaco-sh/jaco/cmd/jaco/approve"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
 	"github.com/jaco-sh/jaco/cmd/jaco/environment"
 	"github.com/jaco-sh/jaco/cmd/jaco/imagetags"
 	"github.com/jaco-sh/jaco/cmd/jaco/restore"
 	"github.com/jaco-sh/jaco/cmd/jaco/secret"
+	"github.com/jaco-sh/jaco/cmd/jaco/show"
 	"github.com/jaco-sh/jaco/cmd/jaco/signer"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
@@ -51,6 +53,7 @@ func Command(global *cli.Flags) *cobra.Command {
 		Args:  cli.UsageArgs(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+	signEdits := approve.EditSigner(global, show.FollowRollouts)
 	cmd.AddCommand(
 		newInit(global),
 		newToken(global),
@@ -58,7 +61,7 @@ func Command(global *cli.Flags) *cobra.Command {
 		newRepo(global),
 		newReanchor(global),
 		newRecover(global),
-		restore.Command(global),
+		restore.Command(global, signEdits),
 		restore.BackupCommand(global),
 		newCheck(global),
 		imagetags.Command(global),
@@ -68,9 +71,9 @@ func Command(global *cli.Flags) *cobra.Command {
 		adopt.ImportCommand(global),
 		adopt.ExportCommand(global),
 		adopt.ProbeCommand(global),
-		environment.Command(global),
-		secret.Command(global),
-		signer.Command(global),
+		environment.Command(global, signEdits),
+		secret.Command(global, signEdits),
+		signer.Command(global, signEdits),
 	)
 	return cmd
 }

@@ -35,14 +35,10 @@ func (t *treeReader) readStaged(ctx context.Context, tops []string) (found bool,
 // withStaged stages the top-level paths in a temporary index, and calls use with it. It returns false as readStaged does.
 func withStaged(ctx context.Context, dir string, tops []string, use func(localgit.ScratchIndex) error) (found bool, err error) {
 	index := localgit.ScratchIndex{Dir: dir}
-	visible, listErr := index.Run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, tops...)...)
-	if listErr != nil || visible == "" {
+	tops, listErr := index.VisibleTops(ctx, tops)
+	if listErr != nil || len(tops) == 0 {
 		return false, ctx.Err()
 	}
-	// "git add" fails for a path that matches nothing.
-	tops = slices.DeleteFunc(slices.Clone(tops), func(top string) bool {
-		return !strings.Contains("\x00"+visible, "\x00"+top+"\x00") && !strings.Contains("\x00"+visible, "\x00"+top+"/")
-	})
 	temp, err := os.MkdirTemp("", "jaco-plan-")
 	if err != nil {
 		return false, err

@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -23,12 +24,13 @@ type request struct {
 	first            string // the name for the cluster's first environment, if it has none yet
 	preview          bool
 	domains          []string
+	signing          *worktree.SignFlags
 
 	hostFiles []string // the host paths that are regular files, as the nodes report them
 }
 
 // Command returns the command "bootstrap environment".
-func Command(global *cli.Flags) *cobra.Command {
+func Command(global *cli.Flags, signer worktree.Signer) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "environment",
 		Short: "Add staging or previews to a deployment",
@@ -39,8 +41,9 @@ func Command(global *cli.Flags) *cobra.Command {
 	add := &cobra.Command{
 		Use:   "add DEPLOYMENT ENVIRONMENT...",
 		Short: "Write the edits that add environments to a deployment",
-		Long: `Edit your clone so that a deployment also runs in further environments, and
-print the commands that commit the edits. Production does not restart.
+		Long: `Edit your clone so that a deployment also runs in further environments.
+Production does not restart. With --sign, also ask for the new secrets, and
+review, sign and push the edits.
 
 Production's secrets and routes move to its own folder. A new environment gets
 its own domains with the same protection, and empty volumes. It inherits no
@@ -50,7 +53,7 @@ headers get its own domains, and its scheduled jobs run only on demand.
 A preview also gets one replica, limits for memory and processes, and access
 to public addresses only. Pull requests take any free preview, so choose names
 without numbers.`,
-		Example: "  jaco bootstrap environment add shop staging --domain staging.example.com\n" +
+		Example: "  jaco bootstrap environment add shop staging --domain staging.example.com --sign\n" +
 			"  jaco bootstrap environment add shop amber blue coral --preview --domain 'shop-{env}.example.net'",
 		Args: cli.UsageArgs(cobra.MinimumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -65,6 +68,7 @@ without numbers.`,
 	add.Flags().BoolVar(&r.preview, "preview", false, "use the environments for previews of pull requests")
 	add.Flags().StringVar(&r.first, "production", "prod", "`name` for the existing environment, if the cluster has no environments yet")
 	add.Flags().StringVar(&r.repo, "repo", ".", "`directory` of the clone")
+	r.signing = worktree.AddSignFlags(add, signer)
 	cmd.AddCommand(add)
 	return cmd
 }
@@ -85,6 +89,9 @@ func (r *request) check() error {
 }
 
 func (r *request) run(ctx context.Context, out io.Writer, global *cli.Flags) error {
+	if err := r.signing.UpdateClone(ctx, r.repo); err != nil {
+		return err
+	}
 	policy, err := policyedit.Open(ctx, global, r.repo)
 	if err != nil {
 		return err
@@ -111,8 +118,7 @@ func (r *request) run(ctx context.Context, out io.Writer, global *cli.Flags) err
 	if err != nil {
 		return err
 	}
-	p.print(out, result)
-	return nil
+	return p.finish(out, result)
 }
 
 // readHostFiles returns the host paths at which a node has found a regular file.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"io/fs"
 	"maps"
 	"path"
 	"slices"
@@ -108,16 +107,6 @@ func (f *folderEdit) separateProduction(shared []string, needsGuard bool) (err e
 // hasEnvironments reports whether the folder had an environment before the edit.
 func (f *folderEdit) hasEnvironments() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(f.original)), func(name string) bool { return strings.HasPrefix(name, "env/") })
-}
-
-// hadPreviewFiles reports whether an existing preview, or one of the new previews, had a file before the edit.
-func (f *folderEdit) hadPreviewFiles(added []string) bool {
-	files := f.original.FS()
-	entries, _ := fs.ReadDir(files, signing.EnvironmentsDir) // the folder may be missing
-	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
-		isPreview, _ := desired.IsPreviewEnvironment(files, f.production.Path(), entry.Name()) // other problems of the file do not matter
-		return isPreview || slices.Contains(added, entry.Name())
-	})
 }
 
 // succeed records that a file of production's folder takes the role of a shared file, and returns its path.

@@ -8,20 +8,18 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
-	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// print prints the written files, the differences from production, and the remaining steps.
-func (p *plan) print(out io.Writer, result *worktree.Result) {
-	r := &policyedit.Report{Out: out, Policy: p.policy}
+// finish prints the written files, the differences from production, and the remaining steps. With --sign, it also
+// signs the edits.
+func (p *plan) finish(out io.Writer, result *worktree.Result) error {
+	r := &policyedit.Report{Out: out, Policy: p.policy, Flags: p.signing}
 	r.PrintChanges(p.changes)
 	fmt.Fprintln(out)
 	for _, a := range p.additions {
@@ -38,7 +36,7 @@ func (p *plan) print(out io.Writer, result *worktree.Result) {
 	if len(result.Restarts) == 0 {
 		fmt.Fprintln(out, "Production does not restart.")
 	}
-	p.printSteps(r)
+	return p.takeSteps(r)
 }
 
 // ownFiles returns a shell pattern for a file of all new environments.
@@ -137,31 +135,28 @@ func (p *plan) loginCookieNotes(a *addition) (notes []string) {
 	return notes
 }
 
-func (p *plan) printSteps(r *policyedit.Report) {
+func (p *plan) takeSteps(r *policyedit.Report) error {
 	var references []string
 	for _, a := range p.additions {
 		references = append(references, a.deployment.Reference())
 	}
-	r.PrintPolicySteps("Declare " + cli.DescribeEnvironments(p.names))
-	if secrets := p.allSecretCommands(); len(secrets) > 0 {
-		r.Step("Set the secrets. Do not use production's values. For a random value, add --generate:", secrets...)
-		for _, file := range p.additions[0].deployment.PasswordFiles {
-			fmt.Fprintf(r.Out, "   For %s, enter the output of: htpasswd -nB USER\n", terminal.Sanitize(path.Base(file.File.Path)))
+	if first := p.additions[0]; len(first.secrets) > 0 {
+		fmt.Fprintln(r.Out, "The review asks for the secrets of the new environment. Do not use production's values.")
+		for _, file := range first.deployment.PasswordFiles {
+			fmt.Fprintf(r.Out, "For %s, enter the output of: htpasswd -nB USER\n", terminal.Sanitize(path.Base(file.File.Path)))
 		}
 	}
+	err := r.Sign("Add " + strings.Join(references, ", ")) // it fails without the privileges of the next step
 	p.printPrivilegeStep(r)
-	folder := p.production.Path()
-	commit := fmt.Sprintf("git add %s && git commit -S -m %q %[1]s", folder, "Add "+strings.Join(references, ", "))
-	r.Step("Commit the deployment:", worktree.NoConflicts("git")+" && "+commit+" && "+worktree.Push("git"))
-	r.Step("Your signed commit is the first approval. For each missing approval, a signer runs:", "jaco audit review --sign")
 	if p.preview {
 		r.Step("Authorize the pipeline with its own key:", p.botCommands(references)...)
 	}
+	return err
 }
 
 // botCommands returns the commands that let a bot open the new previews. Each deployment's previews have one bot.
 func (p *plan) botCommands(previews []string) []string {
-	name, grant := "preview-bot", " --bot "+strings.Join(previews, ",")
+	name, grant := "preview-bot", " --bot "+strings.Join(previews, ",")+" --sign"
 	isOwn := func(granted string) bool { return strings.HasPrefix(granted, p.deployment+"@") }
 	isOthers := func(s signing.Signer) bool {
 		return s.Name == name && len(s.Images) > 0 && !slices.ContainsFunc(s.Images, isOwn)
@@ -193,37 +188,6 @@ func (p *plan) printPrivilegeStep(r *policyedit.Report) {
 		r.Step("A preview cannot have " + privileges + ".\n   Replace those settings in each " + p.folder.override + " " + guide + ".")
 	default:
 		r.Step("Grant "+privileges+". That can give access to production, so prefer to\n   replace those settings in "+p.folder.override+" "+guide+".",
-			`jaco status plan --patch | git apply && git commit -S -m "Grant privileges" trust.yaml && `+worktree.Push("git"))
+			"jaco status plan --patch | git apply && "+status.SignEditsCommand(""))
 	}
-}
-
-// allSecretCommands returns the commands that set the secrets of the new environments. One command covers all previews, unless it
-// would replace a value that some preview already has.
-func (p *plan) allSecretCommands() (commands []string) {
-	coversAll := p.preview && !p.folder.hadPreviewFiles(p.names)
-	for _, a := range p.additions {
-		for _, file := range a.secrets {
-			if coversAll {
-				file.Path = p.folder.path(secretfile.AllPreviews, strings.TrimPrefix(file.Path, p.folder.path(a.name, "")+"/"))
-			}
-			commands = append(commands, secretCommands(file)...)
-		}
-		if coversAll {
-			break
-		}
-	}
-	return commands
-}
-
-// secretCommands returns the commands that set each value of an encrypted file.
-func secretCommands(file desired.EncryptedFile) (commands []string) {
-	command := "jaco bootstrap secret " + status.ShellName(terminal.Sanitize(file.Path))
-	parsed, err := sops.Parse(file.Path, []byte(file.Data))
-	if err != nil || parsed.Format() == sops.Binary {
-		return []string{command}
-	}
-	for _, name := range parsed.Keys() {
-		commands = append(commands, command+" "+status.ShellQuote(terminal.Sanitize(name)))
-	}
-	return commands
 }

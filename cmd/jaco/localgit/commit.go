@@ -3,33 +3,32 @@ package localgit
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// FileCommit is a commit that writes one file. Creating it changes no ref, and neither the working tree nor the index.
-type FileCommit struct {
+// Commit is a set of edits on top of a parent. Creating it changes no ref, and neither the working tree nor the index.
+type Commit struct {
 	Parent  signing.Hash
-	Path    string // relative to the root of the repository
-	Data    []byte // nil removes the file
+	Edits   []Edit
 	Message string
 }
 
 // Draft creates the commit without a signature, for a review.
-func (c FileCommit) Draft(ctx context.Context, dir string) (signing.Hash, error) {
+func (c Commit) Draft(ctx context.Context, dir string) (signing.Hash, error) {
 	return c.create(ctx, dir, "-c", "user.name=jaco", "-c", "user.email=jaco@invalid", "commit-tree", "--no-gpg-sign")
 }
 
 // Sign creates the commit with the user's identity and signing key.
-func (c FileCommit) Sign(ctx context.Context, dir string) (signing.Hash, error) {
+func (c Commit) Sign(ctx context.Context, dir string) (signing.Hash, error) {
 	return c.create(ctx, dir, "commit-tree", "--gpg-sign")
 }
 
 // create writes the commit's tree, and passes it to the given "git commit-tree" command.
-func (c FileCommit) create(ctx context.Context, dir string, commitTree ...string) (signing.Hash, error) {
+func (c Commit) create(ctx context.Context, dir string, commitTree ...string) (signing.Hash, error) {
 	tree, err := c.writeTree(ctx, dir)
 	if err != nil {
 		return signing.Hash{}, err
@@ -42,33 +41,31 @@ func (c FileCommit) create(ctx context.Context, dir string, commitTree ...string
 	return signing.ParseHash(strings.TrimSpace(out))
 }
 
-func (c FileCommit) writeTree(ctx context.Context, dir string) (tree string, err error) {
+func (c Commit) writeTree(ctx context.Context, dir string) (tree string, err error) {
 	temp, err := os.MkdirTemp("", "jaco-index-")
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	git := func(input string, args ...string) (string, error) {
-		// A split index would write its shared part into the repository.
-		cmd := command(ctx, dir, append([]string{"-c", "core.splitIndex=false"}, args...)...)
-		cmd.Env = append(os.Environ(), "GIT_INDEX_FILE="+filepath.Join(temp, "index"))
-		cmd.Stdin = strings.NewReader(input)
-		out, err := output(cmd, args[0])
-		return strings.TrimSpace(out), err
-	}
-	if _, err := git("", "read-tree", c.Parent.String()); err != nil {
+	index := ScratchIndex{Dir: dir, env: []string{indexVariable(temp)}}
+	if _, err := index.Run(ctx, "read-tree", c.Parent.String()); err != nil {
 		return "", err
 	}
-	entry := "0 " + signing.Hash{}.String() // mode 0 removes the path
-	if c.Data != nil {
-		blob, err := git(string(c.Data), "hash-object", "-w", "--no-filters", "--stdin")
-		if err != nil {
-			return "", err
-		}
-		entry = "100644 " + blob
-	}
-	if _, err := git(entry+"\t"+c.Path+"\x00", "update-index", "--add", "-z", "--index-info"); err != nil {
+	if err := index.stage(ctx, c.Edits); err != nil {
 		return "", err
 	}
-	return git("", "write-tree")
+	tree, err = index.Run(ctx, "write-tree")
+	return strings.TrimSpace(tree), err
+}
+
+// stage writes edits to the index.
+func (s *ScratchIndex) stage(ctx context.Context, edits []Edit) error {
+	var entries strings.Builder
+	for _, e := range edits {
+		fmt.Fprintf(&entries, "%06o %s\t%s\x00", e.Mode, e.Blob, e.Path)
+	}
+	cmd := s.command(ctx, "update-index", "--add", "-z", "--index-info")
+	cmd.Stdin = strings.NewReader(entries.String())
+	_, err := output(cmd, "update-index")
+	return err
 }

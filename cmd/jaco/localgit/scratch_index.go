@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -22,22 +23,31 @@ type ScratchIndex struct {
 
 // MoveTo makes later commands use an index and an object directory in temp.
 func (s *ScratchIndex) MoveTo(ctx context.Context, temp string) error {
-	realIndex, err := s.gitPath(ctx, "index")
-	if err != nil {
-		return err
-	}
 	realObjects, err := s.gitPath(ctx, "objects")
 	if err != nil {
 		return err
 	}
-	index, objects := filepath.Join(temp, "index"), filepath.Join(temp, "objects")
-	s.env = []string{"GIT_INDEX_FILE=" + index, "GIT_OBJECT_DIRECTORY=" + objects}
+	if err := s.copyTo(ctx, temp); err != nil {
+		return err
+	}
+	objects := filepath.Join(temp, "objects")
+	s.env = append(s.env, "GIT_OBJECT_DIRECTORY="+objects)
 	if err := os.MkdirAll(filepath.Join(objects, "info"), 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(objects, "info", "alternates"), []byte(filepath.ToSlash(realObjects)+"\n"), 0o600); err != nil {
+	return os.WriteFile(filepath.Join(objects, "info", "alternates"), []byte(filepath.ToSlash(realObjects)+"\n"), 0o600)
+}
+
+// indexVariable returns the environment variable that selects the index in a temporary directory.
+func indexVariable(temp string) string { return "GIT_INDEX_FILE=" + filepath.Join(temp, "index") }
+
+// copyTo makes later commands use a copy of the index in temp. New objects still go to the repository.
+func (s *ScratchIndex) copyTo(ctx context.Context, temp string) error {
+	realIndex, err := s.gitPath(ctx, "index")
+	if err != nil {
 		return err
 	}
+	s.env = []string{indexVariable(temp)}
 	info, err := os.Stat(realIndex)
 	if errors.Is(err, fs.ErrNotExist) { // nothing was ever staged
 		return nil
@@ -50,7 +60,18 @@ func (s *ScratchIndex) MoveTo(ctx context.Context, temp string) error {
 		return err
 	}
 	// Git needs the index's modification time to detect files that changed in the same instant.
+	index := filepath.Join(temp, "index")
 	return errors.Join(os.WriteFile(index, data, 0o600), os.Chtimes(index, info.ModTime(), info.ModTime()))
+}
+
+// VisibleTops returns the top-level paths that have a tracked file, or a file that git does not ignore. "git add" fails
+// for any other path.
+func (s *ScratchIndex) VisibleTops(ctx context.Context, tops []string) ([]string, error) {
+	out, err := s.Run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, tops...)...)
+	names := "\x00" + out
+	return slices.DeleteFunc(slices.Clone(tops), func(top string) bool {
+		return !strings.Contains(names, "\x00"+top+"\x00") && !strings.Contains(names, "\x00"+top+"/")
+	}), err
 }
 
 // gitPath returns the absolute path of a file in the repository's git directory.

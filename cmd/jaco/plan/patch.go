@@ -431,15 +431,6 @@ func (j *patchJob) printNextCommands(notes io.Writer, subject string) {
 	for _, number := range j.choices {
 		command += fmt.Sprintf(" --choose %d", number)
 	}
-	fmt.Fprintf(notes, "\nApply the patch, unless you just have, and review it:\n  %s | %s apply\n", command, git)
-	changed, add := j.tree.changed(), git+" add deployments"
-	if slices.Contains(changed, trustFile) {
-		add = worktree.NoConflicts(git) + " && " + add
-		fmt.Fprintf(notes, "trust.yaml needs its own commit by a root signer. Push it before any other change:\n"+
-			"  %s && %s commit -S -m 'Update the trust policy' -- %s && %s\n", git+" add "+j.tree.trustPaths(), git, j.tree.trustPaths(), worktree.Push(git))
-	}
-	if changed[0] != trustFile {
-		fmt.Fprintf(notes, "Check the result with `jaco status plan`, and push it:\n"+
-			"  %s && %s commit -S -m '%s' && %s\n", add, git, subject, worktree.Push(git))
-	}
+	fmt.Fprintf(notes, "\nApply the patch, unless you just have:\n  %s | %s apply\n", command, git)
+	fmt.Fprintf(notes, "Then review, sign and push it:\n  %s\n", worktree.SignCommand(j.tree.dir, subject))
 }

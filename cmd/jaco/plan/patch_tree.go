@@ -145,11 +145,3 @@ func (t *patchTree) pathOf(path string) string {
 	}
 	return filepath.Join(t.dir, path)
 }
-
-// trustPaths returns the existing paths of the trust policy, as arguments of git.
-func (t *patchTree) trustPaths() string {
-	if len(t.folder("keys")) > 0 {
-		return trustFile + " keys"
-	}
-	return trustFile
-}

@@ -135,7 +135,7 @@ func raiseTrustVersion(ctx context.Context, tree *patchTree, inForce string) (st
 	_, err = tree.drafts(nil) // parses the result
 	return []string{
 		fmt.Sprintf("Raises the version of trust.yaml to %d.", old.Version+1),
-		fmt.Sprintf("To see all changes of that version, run: git diff %s -- %s", terminal.ShortID(inForce), tree.trustPaths()),
+		fmt.Sprintf("To see all changes of that version, run: git diff %s -- trust.yaml keys", terminal.ShortID(inForce)),
 	}, err
 }
 

@@ -25,8 +25,6 @@ type Edit struct {
 	Text     []byte // trust.yaml in the working tree
 	KeyFiles map[string][]byte
 
-	hasChangedKeys bool // keys/ has uncommitted changes from an earlier command
-
 	InForce       fleet.Policy // as far as the clone shows; the same as Before if HEAD has no policy
 	Before, After *signing.Trust
 	Changes       []cli.FileChange
@@ -58,9 +56,8 @@ func Open(ctx context.Context, global *cli.Flags, dir string) (*Edit, error) {
 	if p.InForce, err = policyInForce(ctx, global, repo); err != nil {
 		p.InForce = fleet.Policy{Trust: p.Before}
 	}
-	changedKeys, err := repo.Output(ctx, "status", "--porcelain", "--", ":/keys")
-	p.After, p.hasChangedKeys = p.Before, changedKeys != ""
-	return p, err
+	p.After = p.Before
+	return p, nil
 }
 
 // policyInForce returns the policy in force at HEAD. It asks a node only if the clone lacks the approvals of HEAD's trust.yaml.

@@ -3,21 +3,21 @@ package policyedit
 import (
 	"fmt"
 	"io"
-	"os"
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // Report prints the files that a command has written, and the numbered steps that remain.
 type Report struct {
 	Out    io.Writer
 	Policy *Edit
-	steps  int // the number of steps printed
+	Flags  *worktree.SignFlags
+
+	steps      int // the number of steps printed
+	hasChanges bool
 }
 
 // List prints a heading and its items, unless there are none.
@@ -44,7 +44,7 @@ func (r *Report) Commands(commands ...string) {
 	}
 }
 
-// PrintChanges lists the files, and names the directory for the printed commands if the user is elsewhere.
+// PrintChanges lists the files that the command has written.
 func (r *Report) PrintChanges(others []cli.FileChange) {
 	changes := slices.Concat(r.Policy.Changes, others)
 	for _, c := range changes {
@@ -54,60 +54,20 @@ func (r *Report) PrintChanges(others []cli.FileChange) {
 		}
 		fmt.Fprintln(r.Out, verb, terminal.Sanitize(c.Path))
 	}
-	here, _ := os.Stat(".")
-	root, _ := os.Stat(r.Policy.Dir)
-	if len(changes) == 0 {
+	r.hasChanges = len(changes) > 0
+	if !r.hasChanges {
 		fmt.Fprintln(r.Out, "No file was changed.")
-	} else if !os.SameFile(here, root) {
-		fmt.Fprintln(r.Out, "Run the git commands below in", terminal.Sanitize(r.Policy.Dir))
 	}
 }
 
-// PrintPolicySteps prints how to commit and approve the policy. Its change must meet the old and the new root threshold.
-func (r *Report) PrintPolicySteps(subject string) {
-	p := r.Policy
-	if len(p.Changes) == 0 {
-		return
+// Sign takes the step that puts the edits in force. Without --sign, it prints that step instead.
+func (r *Report) Sign(subject string) error {
+	if r.Flags.Sign {
+		fmt.Fprintln(r.Out)
+		return r.Flags.SignEdits(r.Policy.Dir, subject)
 	}
-	commit := fmt.Sprintf("git commit -S -m %q trust.yaml", subject)
-	if len(p.Changes) > 1 || p.hasChangedKeys {
-		commit = fmt.Sprintf("git add keys && git commit -S -m %q trust.yaml keys", subject)
+	if r.hasChanges {
+		r.Step("Review, sign and push the edits:", worktree.SignCommand(r.Policy.Dir, subject))
 	}
-	if p.InForce.Unverified != nil {
-		r.Step("Check the earlier change of trust.yaml, which lacks approvals in this clone. Your edit builds on it.\n"+
-			"   If that change waits, approve or revert it first:", "jaco audit review trust")
-	}
-	r.Step("Commit the trust policy on its own:", commit+" && "+worktree.Push("git"))
-	fmt.Fprintln(r.Out, "   If the git host refuses the push, see docs/approve/git-hosts.md#protected-branches.")
-	user := OwnerOf(p.InForce.Trust, p.UserKey)
-	var missing []string
-	for _, trust := range []*signing.Trust{p.InForce.Trust, p.After} {
-		need := trust.RootThreshold
-		others := slices.DeleteFunc(slices.Clone(trust.Root), func(name string) bool { return name == user })
-		if len(others) < len(trust.Root) || p.UserKey == "" { // assume that an unknown user is a root signer
-			need--
-		}
-		if need > 0 {
-			missing = append(missing, fmt.Sprintf("%d of %s", need, strings.Join(others, ", ")))
-		}
-	}
-	if len(missing) == 2 && p.After.RootThreshold == p.InForce.RootThreshold && len(p.After.Root) != len(p.InForce.Root) {
-		missing = r.smallerRoot(missing)
-	}
-	if len(missing) > 0 {
-		r.Step("Wait until "+strings.Join(slices.Compact(missing), " and ")+" (besides you) has approved the policy with:",
-			"jaco audit review trust --sign")
-	}
-}
-
-// smallerRoot returns the requirement of the policy whose root signers are a subset of the other policy's. It returns both
-// requirements if neither is a subset.
-func (r *Report) smallerRoot(requirements []string) []string {
-	roots := [][]string{r.Policy.InForce.Root, r.Policy.After.Root}
-	for i, root := range roots {
-		if !slices.ContainsFunc(root, func(name string) bool { return !slices.Contains(roots[1-i], name) }) {
-			return requirements[i : i+1]
-		}
-	}
-	return requirements
+	return nil
 }

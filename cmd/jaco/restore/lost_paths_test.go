@@ -31,7 +31,7 @@ func TestLostHostPaths(t *testing.T) {
 	check(t, err)
 	changes := editLostVolumes(st, &worktree.Tree{Files: files}, drafts, lost)
 	var out strings.Builder
-	if err := printLostVolumes(&out, lost, changes, &worktree.Result{}); err == nil || len(lost) != 2 || !strings.Contains(out.String(), "shop:/srv/files") {
+	if err := printLostVolumes(&out, ".", lost, changes, &worktree.Result{}); err == nil || len(lost) != 2 || !strings.Contains(out.String(), "shop:/srv/files") {
 		t.Errorf("the command returns %v and prints:\n%s", err, &out)
 	}
 	if len(changes) != 1 || !strings.Contains(string(changes[0].Data), "type: volume, source: host-srv-db") || !strings.Contains(string(changes[0].Data), line) {

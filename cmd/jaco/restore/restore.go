@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 )
 
 // Command returns the command "bootstrap restore".
-func Command(global *cli.Flags) *cobra.Command {
+func Command(global *cli.Flags, signer worktree.Signer) *cobra.Command {
 	var target, before, recoveryKey string
 	var yes bool
 	request := &rpc.RestoreRequest{}
@@ -93,7 +94,7 @@ restore the data with "jaco bootstrap restore volumes".`,
 	cmd.Flags().StringVar(&before, "before", "", "use the newest backup up to this UTC `time`, such as 2026-12-19T03:15")
 	cmd.Flags().StringVar(&request.Cluster, "cluster", "", "cluster `ID`, if the target has backups of several clusters")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	cmd.AddCommand(newRestoreVolume(global), newRestoreVolumes(global), newRestoreFiles(global))
+	cmd.AddCommand(newRestoreVolume(global, signer), newRestoreVolumes(global), newRestoreFiles(global))
 	return cmd
 }
 

@@ -22,19 +22,20 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 )
 
-func newRestoreVolume(global *cli.Flags) *cobra.Command {
+func newRestoreVolume(global *cli.Flags, signer worktree.Signer) *cobra.Command {
 	var backup backupFlags
+	var signing *worktree.SignFlags
 	cmd := &cobra.Command{
 		Use:   "volume DEPLOYMENT/VOLUME [DIR]",
 		Short: "Write the edit that restores one volume or host path",
 		Long: `Edit a clone of the fleet repository so that one volume is restored from a backup.
-The command only writes files: review, commit, sign and push them yourself. JACO
-then restores into a new volume, and keeps the previous data.
+With --sign, also review, sign and push the edit, and wait for the result. JACO
+restores into a new volume, and keeps the previous data.
 
 The default is the newest good backup. "jaco status backups DEPLOYMENT" lists all.
 Name a host path as DEPLOYMENT:/PATH; a volume will replace it.
 DIR is any directory in the clone. The default is the current directory.`,
-		Example: "  jaco bootstrap restore volume shop/data\n" +
+		Example: "  jaco bootstrap restore volume shop/data --sign\n" +
 			"  jaco bootstrap restore volume shop@prod:/srv/db --backup 2026-12-19T03:15:02",
 		Args: cli.UsageArgs(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,6 +49,9 @@ DIR is any directory in the clone. The default is the current directory.`,
 			}
 			dir, err := cli.FleetRoot(append(args, ".")[1])
 			if err != nil {
+				return err
+			}
+			if err := signing.UpdateClone(cmd.Context(), dir); err != nil {
 				return err
 			}
 			return cli.WithDeployment(cmd.Context(), global, &data.deployment, func(client *rpc.Client) error {
@@ -66,11 +70,19 @@ DIR is any directory in the clone. The default is the current directory.`,
 					return cli.WithHint(fmt.Errorf("cannot restore %s: %w", r.label(), err),
 						"To list the backups, run: jaco status backups "+r.deployment.DisplayName())
 				}
-				return r.write(cmd.Context(), cmd.OutOrStdout(), dir)
+				if err := r.write(cmd.Context(), cmd.OutOrStdout(), dir); err != nil {
+					return err
+				}
+				if signing.Sign {
+					return signing.SignEdits(dir, "Restore "+r.label())
+				}
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "To review, sign and push the edit, run: %s\n", worktree.SignCommand(dir, "Restore "+r.label()))
+				return err
 			})
 		},
 	}
 	backup.register(cmd)
+	signing = worktree.AddSignFlags(cmd, signer)
 	return cmd
 }
 
@@ -155,13 +167,7 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 	} else {
 		result.Print(out)
 	}
-	_, err = fmt.Fprintf(out, `
-Review, sign and push the edit:
-  git add %s && git diff --cached
-  jaco status plan
-  git commit -S -m %s && %s
-  jaco status --wait
-`, status.ShellQuote(terminal.Sanitize(edit.Prefix)), status.ShellQuote(terminal.Sanitize("Restore "+r.label())), worktree.Push("git"))
+	_, err = fmt.Fprintln(out)
 	return err
 }
 

@@ -30,7 +30,7 @@ func newRestoreVolumes(global *cli.Flags) *cobra.Command {
 		Short: "Write the edits that restore all lost volumes",
 		Long: `Edit a clone of the fleet repository so that each lost volume is restored from
 its newest good backup. A volume is lost if no node of the cluster has its data.
-The command only writes files: review, commit, sign and push them yourself.
+The command only writes files. "jaco audit review . --sign" signs and pushes them.
 
 DIR is any directory in the clone. The default is the current directory.
 
@@ -171,7 +171,7 @@ func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.S
 	if err != nil {
 		return err
 	}
-	return printLostVolumes(out, volumes, changes, result)
+	return printLostVolumes(out, dir, volumes, changes, result)
 }
 
 // checkCloneIsCurrent returns an error if a clone has commits, but not the accepted commit.
@@ -187,7 +187,7 @@ func checkCloneIsCurrent(ctx context.Context, dir string, sync *status.Sync) err
 }
 
 // printLostVolumes returns an error if a volume is left out.
-func printLostVolumes(out io.Writer, volumes []lostVolume, changes []cli.FileChange, result *worktree.Result) error {
+func printLostVolumes(out io.Writer, dir string, volumes []lostVolume, changes []cli.FileChange, result *worktree.Result) error {
 	t := terminal.NewTable(out, "VOLUME", "BACKUP (UTC)", "NOTE")
 	t.WrapLast()
 	left := 0
@@ -213,13 +213,8 @@ func printLostVolumes(out io.Writer, volumes []lostVolume, changes []cli.FileCha
 		result.Print(out)
 	}
 	if left < len(volumes) {
-		fmt.Fprintf(out, `
-Writes after these backups will not be restored. Review, sign and push the edits:
-  git add deployments && git diff --cached
-  jaco status plan
-  git commit -S -m "Restore the lost volumes" && %s
-  jaco status --wait
-`, worktree.Push("git"))
+		fmt.Fprintf(out, "\nWrites after these backups will not be restored.\nTo review, sign and push the edits, run: %s\n",
+			worktree.SignCommand(dir, "Restore the lost volumes"))
 	}
 	printGiveUp(out, volumes)
 	if left > 0 {
@@ -242,6 +237,6 @@ func printGiveUp(out io.Writer, volumes []lostVolume) {
 	fmt.Fprintln(out, "\nServices wait for their volumes that have no backup. To give up that data, and start them empty,\na root signer runs:")
 	for some := range slices.Chunk(trailers, signing.MaxGiveUps) {
 		fmt.Fprintf(out, "  git commit -S --allow-empty --only -m \"Give up the lost volumes\"%s &&\n    %s\n",
-			strings.Join(some, ""), worktree.Push("git"))
+			strings.Join(some, ""), status.PushCommand)
 	}
 }

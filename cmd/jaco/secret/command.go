@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
@@ -23,6 +25,7 @@ import (
 type flags struct {
 	show, remove, rotate, generate bool
 	environments, readers, keys    []string
+	signing                        *worktree.SignFlags
 }
 
 func (f flags) namesReaders() bool { return len(f.environments)+len(f.readers)+len(f.keys) > 0 }
@@ -33,13 +36,14 @@ func (f flags) takesNoValue() bool { return f.show || f.remove || f.rotate }
 var settingUnits = map[string]string{"cluster": identity.ClusterUnit, "backup": identity.BackupUnit}
 
 // Command returns the command "bootstrap secret".
-func Command(global *cli.Flags) *cobra.Command {
+func Command(global *cli.Flags, signer worktree.Signer) *cobra.Command {
 	var f flags
 	cmd := &cobra.Command{
 		Use:   "secret FILE [NAME] | cluster | backup",
 		Short: "Set, remove or show a secret",
 		Long: `Encrypt a value into a file of your clone, and print who can read it. The value
-comes from a prompt or from standard input. The command commits nothing.
+comes from a prompt or from standard input. With --sign, the command then signs and
+pushes the clone's edits. A value on standard input also needs --yes for that.
 
 FILE.sops.txt holds one value. FILE.sops.env, .sops.yaml and .sops.json hold
 variables, and NAME selects one. Changing a variable needs your private key.
@@ -61,20 +65,7 @@ section "backup", use "backup".`,
 			if unit, isSetting := settingUnits[args[0]]; isSetting {
 				return printSetting(cmd, global, unit, args[1:], f)
 			}
-			file, err := openFile(cmd, args, f)
-			if err != nil {
-				return err
-			}
-			defer func() { _ = file.repo.Close() }() // it is only read
-			if f.show {
-				return file.show(cmd.OutOrStdout())
-			}
-			return cli.WithClient(global, func(client *rpc.Client) error {
-				if f.rotate {
-					return file.rotate(cmd.Context(), cmd.OutOrStdout(), client)
-				}
-				return file.edit(cmd, client, f)
-			})
+			return runOnFile(cmd, global, args, f)
 		},
 	}
 	cmd.Flags().BoolVar(&f.show, "show", false, "print the plaintext of the file or the variable")
@@ -84,12 +75,36 @@ section "backup", use "backup".`,
 	cmd.Flags().StringSliceVar(&f.environments, "environment", nil, "environment `name` that reads a file outside of env/ (repeatable)")
 	cmd.Flags().StringSliceVar(&f.readers, "readers", nil, "comma-separated `signers` who may read the file, in place of the default")
 	cmd.Flags().StringArrayVar(&f.keys, "age", nil, "another public age or SSH `key` that may read the secret (repeatable)")
+	f.signing = worktree.AddSignFlags(cmd, signer)
 	return cmd
+}
+
+// runOnFile shows or edits the file that the arguments select.
+func runOnFile(cmd *cobra.Command, global *cli.Flags, args []string, f flags) error {
+	file, err := openFile(cmd, args, f)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.repo.Close() }() // it is only read
+	if f.show {
+		return file.show(cmd.OutOrStdout())
+	}
+	err = cli.WithClient(global, func(client *rpc.Client) error {
+		if f.rotate {
+			return file.rotate(cmd.Context(), cmd.OutOrStdout(), client)
+		}
+		return file.edit(cmd, client, f)
+	})
+	if err != nil || !f.signing.Sign {
+		return err
+	}
+	fmt.Fprintln(cmd.OutOrStdout())
+	return f.signing.SignEdits(file.root, "Change the secret "+terminal.Sanitize(strings.TrimPrefix(file.path, "deployments/")))
 }
 
 // printSetting prints an encrypted value for cluster.yaml.
 func printSetting(cmd *cobra.Command, global *cli.Flags, unit string, rest []string, f flags) error {
-	if len(rest)+len(f.environments)+len(f.readers) > 0 || f.takesNoValue() {
+	if len(rest)+len(f.environments)+len(f.readers) > 0 || f.takesNoValue() || f.signing.Sign {
 		return cli.Usagef("a value for cluster.yaml takes no NAME, and no flag but --age and --generate")
 	}
 	return cli.WithClient(global, func(client *rpc.Client) error {

@@ -45,13 +45,40 @@ type update struct {
 	content *content
 }
 
-// edit sets or removes a value in all files that the path selects, or in none. It asks for the value last, so that the user
-// types no secret in vain.
+// edit sets or removes a value, and prints the result.
 func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error {
-	ctx := cmd.Context()
-	files, err := f.expand()
+	ctx, out := cmd.Context(), cmd.OutOrStdout()
+	nextValue := sync.OnceValues(func() ([]byte, error) { return f.askValue(cmd) })
+	if options.generate {
+		nextValue = generateValue
+	}
+	if err := f.checkIsCurrent(ctx); err != nil {
+		return err
+	}
+	updates, result, err := f.write(ctx, client, options, nextValue)
 	if err != nil {
 		return err
+	}
+	printReaders(out, f, updates)
+	if len(result.Restarts) > 0 || mayUse(result, updates[0].path) {
+		result.Print(out)
+	} else {
+		printUsage(out, updates)
+	}
+	printPasswordWarnings(out, result)
+	if st, err := client.Status(ctx); err == nil {
+		result.PrintRollbacks(out, st)
+	}
+	return nil
+}
+
+// write sets or removes a value in all files that the path selects, or in none. It calls nextValue for each file. It does
+// that last, so that the user types no secret in vain.
+func (f *file) write(ctx context.Context, client *rpc.Client, options flags,
+	nextValue func() ([]byte, error)) ([]*update, *worktree.Result, error) {
+	files, err := f.expand()
+	if err != nil {
+		return nil, nil, err
 	}
 	if f.variable != "" {
 		fetchProposals(ctx, f.repo)
@@ -59,18 +86,15 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 	updates := make([]*update, len(files))
 	for i, selected := range files {
 		if updates[i], err = selected.prepare(ctx, client, options); err != nil {
-			return err
+			return nil, nil, err
 		}
 		if l := updates[i].readers; selected != f && l.cluster.IsApprovedAsNonPreview(l.at) {
-			return cli.WithHint(fmt.Errorf("%s is a preview in your clone, but not in its approved revision", l.deployments[0].name),
+			return nil, nil, cli.WithHint(fmt.Errorf("%s is a preview in your clone, but not in its approved revision", l.deployments[0].name),
 				"To see who changed that, run: git log -p -G preview")
 		}
 	}
-	nextValue := sync.OnceValues(func() ([]byte, error) { return f.askValue(cmd) })
-	if options.generate {
-		nextValue = generateValue
-	} else if err := checkSameApprovers(updates); err != nil && !options.remove {
-		return err
+	if err := checkSameApprovers(updates); err != nil && !options.generate && !options.remove {
+		return nil, nil, err
 	}
 	changes := make([]cli.FileChange, len(updates))
 	for i, u := range updates {
@@ -80,27 +104,14 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 			err = u.set(u.content, nextValue)
 		}
 		if err != nil {
-			return err
+			return nil, nil, err
 		}
 		if changes[i], err = u.encrypt(ctx); err != nil {
-			return err
+			return nil, nil, err
 		}
 	}
 	result, err := f.tree.Apply(ctx, editOf(updates, changes))
-	if err != nil {
-		return err
-	}
-	printReaders(cmd.OutOrStdout(), f, updates)
-	if len(result.Restarts) > 0 || mayUse(result, updates[0].path) {
-		result.Print(cmd.OutOrStdout())
-	} else {
-		printUsage(cmd.OutOrStdout(), updates)
-	}
-	printPasswordWarnings(cmd.OutOrStdout(), result)
-	if st, err := client.Status(ctx); err == nil {
-		result.PrintRollbacks(cmd.OutOrStdout(), st)
-	}
-	return nil
+	return updates, result, err
 }
 
 // printPasswordWarnings warns about each database password that an edit changes.

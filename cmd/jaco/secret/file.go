@@ -58,6 +58,9 @@ func openFile(cmd *cobra.Command, args []string, options flags) (*file, error) {
 	if f.root, err = cloneRoot(absolute); err != nil {
 		return nil, err
 	}
+	if err := options.signing.UpdateClone(cmd.Context(), f.root); err != nil {
+		return nil, err
+	}
 	relative, _ := filepath.Rel(f.root, absolute) // the root is a parent
 	f.path = filepath.ToSlash(relative)
 	if f.environmentFolder() == secretfile.AllPreviews && (options.show || options.rotate) {
@@ -77,6 +80,8 @@ func openFile(cmd *cobra.Command, args []string, options flags) (*file, error) {
 // checkArguments never quotes the variable's name, because a user may have passed the value in its place.
 func (f *file) checkArguments(hasName bool, options flags) error {
 	switch {
+	case options.show && options.signing.Sign:
+		return cli.Usagef("--show cannot be combined with --sign")
 	case (options.show || options.rotate) && (options.remove || options.show == options.rotate || options.namesReaders()):
 		return cli.Usagef("--show and --rotate take no other flag")
 	case options.generate && options.takesNoValue():
@@ -122,6 +127,22 @@ func (f *file) read() ([]byte, error) {
 	}
 	return append([]byte{}, data...), err
 }
+
+// checkIsCurrent returns an error if the clone's upstream has another version of the file, because git cannot merge two
+// encrypted files.
+func (f *file) checkIsCurrent(ctx context.Context) error {
+	_, _ = f.repo.Output(ctx, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head") // the last fetch decides if it fails
+	pattern := ":(glob)" + strings.Replace(globEscaper.Replace(f.path), secretfile.AllPreviews, "*", 1)
+	changed, _ := f.repo.Output(ctx, "diff", "--name-only", "HEAD...@{upstream}", "--", pattern) // a branch may have no upstream
+	if changed == "" {
+		return nil
+	}
+	return cli.WithHint(fmt.Errorf("a newer commit has changed %s, so nothing was changed", terminal.Sanitize(f.path)),
+		"Update the clone, and repeat the command. To update it, run: "+status.PullCommand)
+}
+
+// globEscaper quotes the special characters of a pattern for git.
+var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
 
 // isCommitted reports whether the file has no uncommitted change.
 func (f *file) isCommitted(ctx context.Context) bool {

@@ -103,7 +103,7 @@ func (f *statusFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().BoolVarP(&f.watch, "watch", "w", false, "print the status again after every change")
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "wait until the branch head has converged, failed or been refused")
 	cmd.Flags().StringVar(&f.revision, "revision", "", "with --wait, wait for a head that contains this `commit`")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", 5*time.Minute, "time limit for --wait")
+	cmd.Flags().DurationVar(&f.timeout, "timeout", defaultWaitTimeout, "time limit for --wait")
 	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with 3 unless everything shown is synced and healthy")
 	cmd.Flags().BoolVar(&f.receipt, "receipt", false, "print a signed receipt that the deployment is healthy, for a promotion")
 	cmd.Flags().DurationVar(&f.healthyFor, "healthy-for", 0, "with --receipt, fail unless the deployment has been healthy for this long")

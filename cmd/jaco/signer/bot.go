@@ -49,7 +49,7 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 	if _, err := policy.Apply(ctx, worktree.Edit{Changes: policy.Changes}); err != nil {
 		return err
 	}
-	report := policyedit.Report{Out: out, Policy: policy.Edit}
+	report := policyedit.Report{Out: out, Policy: policy.Edit, Flags: flags.signing}
 	report.PrintChanges(nil)
 	fmt.Fprintf(out, "\n%s may set the image tags of %s without an approval.\n", name, strings.Join(findSigner(policy.After, name).Images, ", "))
 	printSettings(out, policy.addedSettings)
@@ -59,7 +59,9 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 	if node == nil {
 		fmt.Fprintln(out, "That needs JACO 0.7 or later on every node. No node was reachable to check this.")
 	}
-	report.PrintPolicySteps("Add bot " + name)
+	if err := report.Sign("Add bot " + name); err != nil {
+		return err
+	}
 	if isNew := findSigner(policy.InForce.Trust, name) == nil; isNew {
 		report.Step("Once the policy is in force, issue a read token on a node, unless the pipeline has one:",
 			fmt.Sprintf("jaco bootstrap token --read --name %s --owner %[1]s --no-logs --ttl 8760h", name))

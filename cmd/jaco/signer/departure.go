@@ -42,22 +42,24 @@ func readClusterFacts(ctx context.Context, global *cli.Flags) (facts clusterFact
 	return facts
 }
 
-func (r *signerReport) printRemoval(keys readingKeys, recovery *recoveryEdit, facts clusterFacts) {
+// finishRemoval prints the report. With --sign, it also signs the edits.
+func (r *signerReport) finishRemoval(keys readingKeys, recovery *recoveryEdit, facts clusterFacts) error {
 	r.PrintChanges(slices.Concat(recovery.changes, r.secrets.changes))
 	r.printReaders()
 	r.printSkipped("Not changed")
-	r.PrintPolicySteps("Remove signer " + r.name)
+	recovery.printChanges(&r.Report, r.name)
+	err := r.Sign("Remove signer " + r.name) // the other steps matter even if this step fails
 	recovery.printSteps(&r.Report, r.name)
 	r.printSecretsToChange(keys)
-	r.printSecretsStep("Remove "+r.name+" from the secrets", "run: "+strings.Join(r.cleanupCommands(keys), " && "))
 	r.printRemainingAccess(keys)
-	if len(r.Policy.Changes) > 0 {
+	if len(r.Policy.Changes) > 0 && !r.Flags.Sign {
 		r.printOutdated(facts)
 	}
 	r.printTokens(facts.status)
 	r.Step("Remove " + r.name + " from the git host, the nodes' SSH keys, your OIDC issuer and password files.\n" +
 		"   Root on a voter can read all secrets and backup passwords. If " + r.name + " had that access, see\n" +
 		"   docs/security/incidents.md#after-a-voter-was-compromised.")
+	return err
 }
 
 // printRemainingAccess lists the files that were not changed, but that the person may be able to decrypt.
@@ -170,7 +172,7 @@ func (r *signerReport) printTokens(st *status.Status) {
 func (r *signerReport) printSecretsToChange(keys readingKeys) {
 	var files []string
 	for _, f := range r.secrets.files {
-		if !f.lists(keys) {
+		if wasAsked := r.Flags.Sign && r.secrets.isEdited(f); wasAsked || !f.lists(keys) {
 			continue
 		}
 		if f.Format() == sops.Binary {
@@ -185,9 +187,8 @@ func (r *signerReport) printSecretsToChange(keys readingKeys) {
 	if len(files)+len(readable)+len(others) == 0 {
 		return
 	}
-	r.Step("Change the secrets that " + r.name + " could read. The old commits still contain them.\n" +
-		"   If you change them before you commit the secrets, each service restarts only once.")
-	r.List("   With `jaco bootstrap secret FILE [NAME]`:", files)
+	r.Step("Change the secrets that " + r.name + " could read. The old commits still contain them.")
+	r.List("   In the review of your edits, or with `jaco bootstrap secret FILE [NAME]`:", files)
 	if slices.ContainsFunc(files, func(file string) bool { return strings.Contains(file, "/env/") }) {
 		fmt.Fprintln(r.Out, "   To set a value in all previews of a deployment, use the folder env/@previews/.")
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/readers"
@@ -12,8 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/recoverykeys"
-	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -44,20 +41,18 @@ func newRecoveryEdit(policy *policyedit.Edit, keys readingKeys, now time.Time) *
 	return e
 }
 
-// printSteps prints the steps that finish the removal of a person's recovery keys.
+// printChanges explains the edits.
+func (e *recoveryEdit) printChanges(r *policyedit.Report, name string) {
+	if len(e.changes) == 0 {
+		return
+	}
+	fmt.Fprintln(r.Out, name+"'s recovery key is removed. If "+name+" could read a backup target, see\ndocs/data/backup-targets.md#remove-a-recovery-key.")
+	r.List("It was the last recovery key. The keys of these root signers now open all backups and secrets:",
+		slices.Compact(slices.Sorted(slices.Values(e.added))))
+}
+
+// printSteps prints the step that replaces a recovery key which the command could not remove.
 func (e *recoveryEdit) printSteps(r *policyedit.Report, name string) {
-	var paths []string
-	for _, c := range e.changes {
-		paths = append(paths, status.ShellQuote(terminal.Sanitize(c.Path)))
-	}
-	if len(paths) > 0 {
-		r.Step("Commit the recovery keys. The commit needs the approvals of the root signers:",
-			fmt.Sprintf("git commit -S -m %q %s && %s", "Remove the recovery key of "+name, strings.Join(paths, " "),
-				worktree.Push("git")))
-		r.List("   It was the last recovery key. The keys of these root signers now open all backups and secrets:",
-			slices.Compact(slices.Sorted(slices.Values(e.added))))
-		fmt.Fprintln(r.Out, "   If "+name+" could read a backup target, see docs/data/backup-targets.md#remove-a-recovery-key.")
-	}
 	if len(e.unchanged) > 0 {
 		r.Step("Replace " + name + "'s recovery key. It is the last one, and no root signer has a key that can decrypt.\n" +
 			"   Run `age-keygen -o ~/recovery.key`, and list the public key in its place.")
@@ -81,7 +76,7 @@ func offerRecoveryKey(r *policyedit.Report, name string, now time.Time) {
 	}
 	if slices.ContainsFunc(clusterFiles(os.DirFS(r.Policy.Dir)), lacksKey) {
 		r.Step("If "+name+" should be able to restore a lost cluster, add a recovery key. It opens all backups and secrets.\n"+
-			"   Once the policy is in force, run this, and then commit and push the edit:",
-			status.PatchCommand(signing.ClusterUnit))
+			"   Once the policy is in force, run:",
+			status.PatchCommand(signing.ClusterUnit)+" && "+status.SignEditsCommand(""))
 	}
 }

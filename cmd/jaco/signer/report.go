@@ -10,12 +10,9 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/readers"
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
-	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
@@ -27,10 +24,10 @@ type signerReport struct {
 	name     string
 	settings []scaffold.Setting // added to trust.yaml
 	secrets  *secretsEdit
-	result   *worktree.Result
 }
 
-func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
+// finishAddition prints the report. With --sign, it also signs the edits.
+func (r *signerReport) finishAddition(noSecrets, hasRecipient bool) error {
 	r.PrintChanges(r.secrets.changes)
 	name, trust := r.name, r.Policy.After
 	fmt.Fprintln(r.Out)
@@ -72,12 +69,14 @@ func (r *signerReport) printAddition(noSecrets, hasRecipient bool) {
 		}
 	}
 	names := cmp.Or(strings.Join(added, ", "), name)
-	r.PrintPolicySteps("Add signer " + names)
-	r.printSecretsStep("Let "+names+" read secrets", "repeat `jaco bootstrap signer add`.")
+	if err := r.Sign("Add signer " + names); err != nil {
+		return err
+	}
 	offerRecoveryKey(&r.Report, name, time.Now())
 	if len(tokens) > 0 {
 		r.Step("Once the policy is in force, issue a read token for "+names+" on a node:", tokens...)
 	}
+	return nil
 }
 
 // printReaders lists the people and keys that can read each edited file.
@@ -120,27 +119,4 @@ func (r *signerReport) rulesWithout() (locations []string) {
 		}
 	}
 	return locations
-}
-
-// printSecretsStep prints how to commit the secrets. The parameter repeat says how to edit them again.
-func (r *signerReport) printSecretsStep(subject, repeat string) {
-	if len(r.secrets.changes) == 0 {
-		return
-	}
-	var paths []string
-	for _, c := range r.secrets.changes {
-		paths = append(paths, status.ShellQuote(terminal.Sanitize(c.Path)))
-	}
-	command := fmt.Sprintf("git commit -S -m %q \\\n       %s", subject, strings.Join(paths, " \\\n       "))
-	r.Step("Commit the secrets. The commit needs the usual approvals of their deployments:",
-		worktree.NoConflicts("git")+" && "+command+" && \\\n       "+worktree.Push("git"))
-	fmt.Fprintln(r.Out, "   If a path is unmerged, run `git checkout HEAD -- '*.sops.*'`, and\n   then "+repeat)
-	r.List("   These services restart, even with the same values, because their encrypted files change:", r.result.Restarts)
-	r.List("   The restarts of these are unknown, because of invalid files; see `jaco status plan`:", r.result.Unknown())
-	if len(r.result.Restarts)+len(r.result.Unknown()) == 0 {
-		fmt.Fprintln(r.Out, "   No service restarts.")
-	} else {
-		fmt.Fprintln(r.Out, `   The plan cannot decrypt the values, so it shows them as "changed".`)
-		fmt.Fprintln(r.Out, "   If such a deployment is rolled back, the commit ends its rollback. Check with `jaco status plan`.")
-	}
 }

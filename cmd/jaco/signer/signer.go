@@ -27,10 +27,11 @@ type signerFlags struct {
 	repo, age       string
 	root, noSecrets bool
 	bot             []string // the deployments whose image tags the signer may set
+	signing         *worktree.SignFlags
 }
 
 // Command returns the command "bootstrap signer".
-func Command(global *cli.Flags) *cobra.Command {
+func Command(global *cli.Flags, signer worktree.Signer) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "signer",
 		Short: "Add or remove a colleague",
@@ -41,8 +42,8 @@ func Command(global *cli.Flags) *cobra.Command {
 	add := &cobra.Command{
 		Use:   "add NAME KEYFILE",
 		Short: "Write the edits that add a colleague or a bot",
-		Long: `Add a person's public SSH or OpenPGP key to keys/ and trust.yaml in your clone,
-and print the commands that commit the edits.
+		Long: `Add a person's public SSH or OpenPGP key to keys/ and trust.yaml in your clone.
+With --sign, also review, sign and push the edits.
 
 The person also gets access to the approved encrypted files that you can read and
 that they may approve. This needs a node and your private key. For an existing
@@ -51,7 +52,7 @@ signer, the command adds only the missing access.
 With --bot, add the key of a pipeline instead. The bot may set the image tags of
 the named deployments without an approval, and gets no secrets. For an existing
 bot, the command adds the deployments to its grant.`,
-		Example: "  jaco bootstrap signer add bob bob.pub\n  jaco bootstrap signer add carol carol.asc --root --age age1…\n" +
+		Example: "  jaco bootstrap signer add bob bob.pub --sign\n  jaco bootstrap signer add carol carol.asc --root --age age1…\n" +
 			"  jaco bootstrap signer add ci ci.pub --bot shop@staging,shop@prod",
 		Args: cli.UsageArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -72,9 +73,9 @@ clone, and encrypt their approved secrets with new data keys. This needs a node
 and your private key. If a file still lists the person, the command writes the
 rest, and fails. The root signers' keys replace the last recovery key.
 
-The command prints how to commit the edits, the services that restart, the
-tokens to revoke and the secrets to change.`,
-		Example: "  jaco bootstrap signer remove bob",
+The command prints the tokens to revoke and the secrets to change. With --sign,
+it pushes the policy, and then asks for a new value of each of those secrets.`,
+		Example: "  jaco bootstrap signer remove bob --sign",
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return removeSigner(cmd.Context(), cmd.OutOrStdout(), global, args[0], flags)
@@ -84,6 +85,11 @@ tokens to revoke and the secrets to change.`,
 	for _, sub := range []*cobra.Command{add, remove} {
 		sub.Flags().BoolVar(&flags.noSecrets, "no-secrets", false, "do not change .sops.yaml and the encrypted files")
 		sub.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
+		own := worktree.AddSignFlags(sub, signer)
+		sub.PreRunE = func(cmd *cobra.Command, _ []string) error {
+			flags.signing = own
+			return own.UpdateClone(cmd.Context(), flags.repo)
+		}
 		cmd.AddCommand(sub)
 	}
 	return cmd
@@ -131,11 +137,12 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 	if err != nil {
 		return err
 	}
-	report.printAddition(flags.noSecrets, len(recipients) > 0)
+	report.Flags = flags.signing
+	err = report.finishAddition(flags.noSecrets, len(recipients) > 0)
 	if len(secrets.failures) > 0 {
-		return cli.WithHint(errors.Join(secrets.failures...), "The other edits were written. Fix the cause, and repeat the command.")
+		return cli.WithHint(errors.Join(append(secrets.failures, err)...), "The other edits were written. Fix the cause, and repeat the command.")
 	}
-	return nil
+	return err
 }
 
 func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name string, flags signerFlags) error {
@@ -180,14 +187,15 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 	if err != nil {
 		return err
 	}
-	report.printRemoval(keys, recovery, readClusterFacts(ctx, global))
+	report.Flags = flags.signing
+	err = report.finishRemoval(keys, recovery, readClusterFacts(ctx, global))
 	if left := secrets.stillListing(keys); len(left) > 0 && !flags.noSecrets {
 		secrets.failures = append(secrets.failures, fmt.Errorf("%s is still a reader of %s", name, terminal.Sanitize(strings.Join(left, ", "))))
 	}
 	if len(secrets.failures) > 0 {
-		return cli.WithHint(errors.Join(secrets.failures...), "The other edits were written. Follow the printed steps to finish the removal.")
+		return cli.WithHint(errors.Join(append(secrets.failures, err)...), "The other edits were written. Follow the printed steps to finish the removal.")
 	}
-	return nil
+	return err
 }
 
 const noSecretsHint = "To change only the trust policy, add --no-secrets."
@@ -216,7 +224,7 @@ func withCluster(ctx context.Context, global *cli.Flags, dir string, edit func(*
 // applySignerEdits writes all files or none, and returns the report about them.
 func applySignerEdits(ctx context.Context, out io.Writer, name string, policy *policyEdit, secrets *secretsEdit,
 	others ...cli.FileChange) (*signerReport, error) {
-	result, err := policy.Apply(ctx, worktree.Edit{
+	_, err := policy.Apply(ctx, worktree.Edit{
 		Changes: slices.Concat(policy.Changes, secrets.changes, others),
 		Allows:  secrets.allows,
 		Advice:  noSecretsHint,
@@ -226,5 +234,5 @@ func applySignerEdits(ctx context.Context, out io.Writer, name string, policy *p
 		return nil, err
 	}
 	report := policyedit.Report{Out: out, Policy: policy.Edit}
-	return &signerReport{Report: report, name: name, settings: policy.addedSettings, secrets: secrets, result: result}, nil
+	return &signerReport{Report: report, name: name, settings: policy.addedSettings, secrets: secrets}, nil
 }

@@ -27,6 +27,11 @@ func AskHidden(prompt string) ([]byte, error) {
 		return nil, fmt.Errorf("open the terminal: %w", err)
 	}
 	defer screen.Close()
+	return AskHiddenAt(tty, screen, prompt)
+}
+
+// AskHiddenAt is like AskHidden, for a terminal that is already open.
+func AskHiddenAt(tty *os.File, screen io.Writer, prompt string) ([]byte, error) {
 	// In raw mode, Ctrl-C ends the input instead of the process, so the terminal is always restored.
 	state, err := term.MakeRaw(int(tty.Fd()))
 	if err != nil {

@@ -17,16 +17,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Push returns the commands that push a new commit, also if a bot has pushed meanwhile. The parameter git is the start of
-// each command, such as "git" or "git -C DIR".
-func Push(git string) string { return git + " pull -q --rebase --autostash -S && " + git + " push" }
-
-// NoConflicts returns a command that must precede a commit if an earlier step has run Push. It fails if that step has left
-// conflict markers in the uncommitted files.
-func NoConflicts(git string) string { return git + " diff --cached --exit-code --diff-filter=U" }
-
 // IsBehind reports whether a commit has changes that HEAD lacks. Image tags do not count, because bots change them at any
-// time, and Push merges them. The result is true if the clone does not have the commit.
+// time, and a rebase merges them. The result is true if the clone does not have the commit.
 func (t *Tree) IsBehind(ctx context.Context, commit signing.Hash) bool {
 	out, err := localgit.Output(ctx, t.Dir, "diff", "--name-only", "--no-renames", "-z", "HEAD..."+commit.String(), "--")
 	isOther := func(name string) bool { return name != "" && path.Base(name) != desired.ImagesFile }

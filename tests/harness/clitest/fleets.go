@@ -88,7 +88,7 @@ routes:
 func NewImportedTeam(t *testing.T) *Team {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	m := NewTeam(t, "rules:\n  - {paths: [\"deployments/**\"]}\n  - {paths: [\"deployments/*/images.env\"], signers: [bot, alice, root]}\n"+
-		"allow: [{deployment: shop, privileges: [env-secrets]}]\n")
+		"allow: [{deployment: shop, privileges: [env-secrets, \"bind:/srv/db\", \"bind:/srv/uploads\", \"network:proxy\", \"volume:shop_cache\"]}]\n")
 	m.As("root").Sh("git branch -qu origin/main")
 	m.Serve()
 	for name, text := range importedShop {

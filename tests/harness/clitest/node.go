@@ -46,6 +46,7 @@ type VerifyingNode struct {
 	Adjust   func(*status.Deployment)   // if set, it changes the status of each deployment
 	Rollback *status.Deployment         // if set, the status of shop
 
+	deploys      bool              // each deployment reports that its rollout has succeeded
 	runsApproved bool              // each deployment reports that it runs its approved revision
 	Held         map[string]string // the revisions to which deployments were rolled back
 	Warnings     []status.Warning
@@ -99,8 +100,11 @@ func (n *VerifyingNode) StatusOf([]string) *status.Status { return n.Status() }
 
 // Refresh implements rpc.Member.
 func (n *VerifyingNode) Refresh(context.Context, string) (string, bool, error) {
-	if n.OnRefresh != nil {
-		n.OnRefresh()
+	n.Mu.Lock()
+	onRefresh := n.OnRefresh
+	n.Mu.Unlock()
+	if onRefresh != nil {
+		onRefresh()
 	}
 	return n.Status().Sync.Accepted, false, nil
 }
@@ -119,6 +123,9 @@ func (n *VerifyingNode) Status() *status.Status {
 			Services: n.Services}
 		if n.runsApproved {
 			d.Revision, d.Sync, d.Health = u.Revision.String(), status.AxisSynced, status.HealthHealthy
+		}
+		if n.deploys {
+			d.Sync, d.Health, d.Outcome.State = status.AxisSynced, status.HealthHealthy, status.OutcomeDeployed
 		}
 		if revision, isHeld := n.Held[name]; isHeld {
 			d.Revision, d.Sync = revision, status.AxisHeld

@@ -1,6 +1,7 @@
 package clitest
 
 import (
+	"context"
 	"io"
 	"os"
 	"path/filepath"
@@ -74,6 +75,12 @@ func (p *PullRequest) JacoReading(t *testing.T, input io.Reader, args []string) 
 // Execute runs jaco in the clone.
 func (p *PullRequest) Execute(t *testing.T, input io.Reader, out io.Writer, args []string) error {
 	t.Helper()
+	return p.ExecuteContext(t.Context(), t, input, out, args)
+}
+
+// ExecuteContext is like Execute, but the command ends with ctx.
+func (p *PullRequest) ExecuteContext(ctx context.Context, t *testing.T, input io.Reader, out io.Writer, args []string) error {
+	t.Helper()
 	for _, variable := range p.GitHome.Env() {
 		name, value, _ := strings.Cut(variable, "=")
 		t.Setenv(name, value)
@@ -87,7 +94,7 @@ func (p *PullRequest) Execute(t *testing.T, input io.Reader, out io.Writer, args
 	root.SetIn(input)
 	root.SetOut(out)
 	root.SetErr(os.Stderr)
-	return root.ExecuteContext(t.Context())
+	return root.ExecuteContext(ctx)
 }
 
 // WantParts checks that the text has each part. A part that starts with "!" must be absent.

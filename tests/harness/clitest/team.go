@@ -182,6 +182,23 @@ func (m *Team) Sync() {
 	}
 }
 
+// Deploy makes the node verify origin whenever a client asks, and report each rollout as successful. The result undoes that.
+func (m *Team) Deploy() (undo func()) {
+	n := m.Node
+	set := func(deploys bool, onRefresh func()) {
+		n.Mu.Lock()
+		defer n.Mu.Unlock()
+		n.deploys, n.OnRefresh = deploys, onRefresh
+	}
+	deployed, earlier := n.deploys, n.OnRefresh
+	if earlier == nil {
+		set(true, m.Sync)
+	} else {
+		set(true, earlier)
+	}
+	return func() { set(deployed, earlier) }
+}
+
 type noObjects struct{}
 
 func (noObjects) Object(signing.Hash) (signing.Object, error) {

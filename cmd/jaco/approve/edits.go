@@ -1,0 +1,299 @@
+package approve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster/readers"
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/secret"
+	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// editsArgument selects the uncommitted edits of the clone.
+const editsArgument = "."
+
+// The top-level paths of the two commits that a review of edits can make. The policy comes first, because the readers
+// of a pushed secret need no approval to decrypt it.
+var (
+	policyPaths = []string{cli.TrustFile, "keys"}
+	otherPaths  = []string{"deployments", desired.ClusterFile, "clusters", readers.ConfigFile}
+)
+
+// EditSigner returns the implementation of --sign for the commands that edit a clone.
+func EditSigner(global *cli.Flags, follow Follower) worktree.Signer {
+	return func(cmd *cobra.Command, request worktree.SignRequest) error {
+		flags := reviewFlags{name: editsArgument, repo: request.Dir, message: request.Message, sign: true, yes: request.Yes}
+		return runReview(cmd, global, follow, &flags)
+	}
+}
+
+// editsTask reviews the uncommitted edits of the clone. With --sign, it commits and pushes them.
+type editsTask struct{ message string }
+
+func (t editsTask) review(ctx context.Context, s *reviewSession) (err error) {
+	if s.repo.Dir, err = s.repo.Output(ctx, "rev-parse", "--show-toplevel"); err != nil {
+		return err
+	}
+	if s.sign {
+		localgit.FastForward(ctx, s.repo.Dir)
+	}
+	s.key = s.repo.ConfiguredKey(ctx)
+	e := &editsReview{session: s, workspace: workspace{repo: s.repo}, message: t.message}
+	if err := e.refresh(ctx); err != nil {
+		return err
+	}
+	hasPolicy, errPolicy := e.workspace.hasEdits(ctx, policyPaths)
+	hasOthers, errOthers := e.workspace.hasEdits(ctx, otherPaths)
+	if err := cmp.Or(errPolicy, errOthers); err != nil {
+		return err
+	}
+	if !hasPolicy && !hasOthers {
+		_, err := fmt.Fprintf(s.out, "Nothing to sign: this clone has no edit that %s lacks.\n", e.workspace.branch.Name)
+		return err
+	}
+	if hasPolicy {
+		isInForce, err := e.reviewPolicy(ctx)
+		if err == nil && !isInForce && hasOthers {
+			fmt.Fprintf(s.out, "Your other edits stay in this clone. Once the policy is in force, run: %s\n",
+				worktree.SignCommand(s.repo.Dir, t.message))
+		}
+		if err != nil || !isInForce {
+			return err
+		}
+	}
+	if hasOthers {
+		return e.reviewOthers(ctx)
+	}
+	e.printReapprovals()
+	return nil
+}
+
+// editsReview is one run of "jaco audit review .".
+type editsReview struct {
+	session   *reviewSession
+	workspace workspace
+	message   string // of the commits; "" selects a default
+
+	// Both are nil unless a node answers.
+	node   *rpc.Position
+	status *status.Status
+}
+
+// refresh reads the state of the cluster, and then fetches the branch.
+func (e *editsReview) refresh(ctx context.Context) error {
+	global := e.session.global
+	if e.node = cli.NodePosition(ctx, global); e.node != nil {
+		err := cli.WithClient(global, func(client *rpc.Client) (err error) {
+			cli.AwaitHead(ctx, client)
+			if e.node, err = client.Position(ctx); err == nil {
+				e.status, err = client.Status(ctx)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := e.workspace.fetch(ctx, e.node); err != nil {
+		return err
+	}
+	if e.node != nil && !e.workspace.repo.Contains(ctx, e.workspace.branch.Commit, e.node.Commit) {
+		return cli.WithHint(fmt.Errorf("%s lacks the cluster's commit %s", e.workspace.branch.Revision, e.node.Commit.Short()),
+			"Check that `git fetch` works. If the clone belongs to another cluster, select that cluster with --context.")
+	}
+	return nil
+}
+
+// reviewPolicy reviews the edits of the trust policy, and reports whether they are in force afterwards.
+func (e *editsReview) reviewPolicy(ctx context.Context) (isInForce bool, err error) {
+	d, err := e.draftPolicy(ctx)
+	if err != nil {
+		return false, err
+	}
+	if isOnBranch, err := e.present(ctx, d); err != nil || !isOnBranch {
+		return false, err
+	}
+	if e.session.printWaiting(d.group.tags) {
+		return false, nil
+	}
+	if err := e.refresh(ctx); err != nil || e.node == nil {
+		return err == nil, err
+	}
+	inForce, err := e.node.Trust(e.workspace.repo)
+	if err != nil {
+		return false, err
+	}
+	if inForce.Digest != d.policy.Digest {
+		fmt.Fprintln(e.session.out, "The cluster has not applied the policy yet. To see why, run: jaco status sync")
+		return false, nil
+	}
+	fmt.Fprintf(e.session.out, "Version %d of the trust policy is in force.\n\n", inForce.Version)
+	return true, nil
+}
+
+// reviewOthers reviews the edits of the deployments and of the cluster's settings, and waits for their rollouts.
+func (e *editsReview) reviewOthers(ctx context.Context) error {
+	if err := e.askForSecrets(ctx); err != nil {
+		return err
+	}
+	d, err := e.draftOthers(ctx)
+	if err != nil {
+		return err
+	}
+	if isOnBranch, err := e.present(ctx, d); err != nil || !isOnBranch {
+		return err
+	}
+	s := e.session
+	if e.node == nil {
+		s.printWaiting(d.group.tags)
+		_, err := fmt.Fprintln(s.out, "No node has answered. To follow the result, run: jaco status --wait")
+		return err
+	}
+	if err := e.approveNewEnvironments(ctx, d.group.tags); err != nil {
+		return err
+	}
+	if err := e.refresh(ctx); err != nil {
+		return err
+	}
+	if waits := s.printWaiting(d.group.tags); !waits {
+		e.printReapprovals()
+	}
+	isOutdated := func(tag reviewTag) bool {
+		unit, _ := cli.DeploymentIn(e.node.Environments, tag.scope) // "" for another cluster's environment
+		return slices.ContainsFunc(e.status.Sync.Outdated, func(o status.Outdated) bool { return o.Deployment == unit })
+	}
+	return cli.WithClient(s.global, func(client *rpc.Client) error {
+		return s.followRollouts(ctx, client, e.node.Environments, slices.DeleteFunc(d.group.tags, isOutdated))
+	})
+}
+
+// askForSecrets asks for the values that the edited deployments lack, or that a removed reader knows.
+func (e *editsReview) askForSecrets(ctx context.Context) error {
+	s := e.session
+	if !s.sign || e.node == nil {
+		return nil
+	}
+	edits, err := e.workspace.edits(ctx, otherPaths)
+	if err != nil {
+		return err
+	}
+	if err := e.checkEnvironmentsAreDeclared(edits.onBranch); err != nil {
+		return err
+	}
+	tip, err := signing.ReadCommit(s.repo, e.workspace.branch.Commit)
+	if err != nil {
+		return err
+	}
+	questions := secret.Questions{Repo: s.repo, Before: signing.NewTreeFS(s.repo, tip.Tree), Out: s.out}
+	for _, edit := range edits.onBranch {
+		questions.Edited = append(questions.Edited, edit.Path)
+	}
+	if keyboard, isFile := s.stdin.(*os.File); isFile && !s.unattended {
+		questions.Keyboard = keyboard
+	}
+	return cli.WithClient(s.global, func(client *rpc.Client) error {
+		questions.Client = client
+		return questions.Ask(ctx)
+	})
+}
+
+// present shows a draft. With --sign, it asks, and pushes the commit. It reports whether the deployed branch has it.
+func (e *editsReview) present(ctx context.Context, d *editsDraft) (isOnBranch bool, err error) {
+	s := e.session
+	if s.sign && s.key != "" {
+		if _, err := d.branch.trust.KeySigner(s.key, d.branch.Now()); err != nil {
+			return false, cli.WithHint(fmt.Errorf("trust.yaml does not accept your key: %w", err), unknownKeyHint)
+		}
+	}
+	if err := d.render(s.out); err != nil {
+		return false, err
+	}
+	if err := d.showOutcomes(s.out, s.key); err != nil {
+		return false, err
+	}
+	if !s.sign {
+		_, err := fmt.Fprintln(s.out, "To sign and push it, add --sign.")
+		return false, err
+	}
+	if !s.confirm(d.group) {
+		return false, errNotSigned
+	}
+	d.commit.Message = cmp.Or(e.message, "Change "+cmp.Or(scopesOf(d.group.tags), "files that no deployment uses"))
+	pusher := editsPusher{workspace: &e.workspace, node: e.node, draft: d, key: s.key, out: s.out}
+	return pusher.push(ctx)
+}
+
+// approveNewEnvironments continues with the ordinary review of the deployments that the commit has added, if the
+// author's signature does not count for them. The commit's diff lacks the shared files, which they also run. The
+// function updates the outcomes of the tags.
+func (e *editsReview) approveNewEnvironments(ctx context.Context, tags []reviewTag) error {
+	s := e.session
+	isUnapproved := func(scope string) bool {
+		at := slices.IndexFunc(tags, func(tag reviewTag) bool { return tag.scope == scope })
+		unit, err := cli.DeploymentIn(e.node.Environments, scope)
+		if at < 0 || err != nil || !e.node.Units[unit].Tree.IsZero() {
+			return false
+		}
+		o := tags[at].outcome.outcomes[0]
+		return o.State == review.Waits && len(o.Have) == 0 && !(s.unattended && e.hasWaitingChange(scope))
+	}
+	if !slices.ContainsFunc(tags, func(tag reviewTag) bool { return isUnapproved(tag.scope) }) {
+		return nil
+	}
+	fmt.Fprint(s.out, "A new environment also runs files that your commit does not change, so it needs your approval of all files.\n\n")
+	return s.inCluster(ctx, "", false, func(ctx context.Context, _ *rpc.Client, r *clusterReviewer) error {
+		r.status.Sync.Outdated = nil
+		r.status.Sync.Pending = slices.DeleteFunc(r.status.Sync.Pending, func(p status.Pending) bool {
+			scope := r.status.Cluster.DisplayName(p.Deployment)
+			return !isUnapproved(scope) || p.Revision != e.workspace.pushed.String()
+		})
+		groups, err := r.waiting(ctx)
+		if err != nil || len(groups) == 0 {
+			return err
+		}
+		pushed, err := s.present(ctx, groups)
+		for _, approval := range pushed {
+			at := slices.IndexFunc(tags, func(tag reviewTag) bool { return tag.scope == approval.scope })
+			tags[at].outcome = approval.outcome
+		}
+		if errors.Is(err, errNotSigned) {
+			return nil
+		}
+		return err
+	})
+}
+
+// hasWaitingChange reports whether a change of a scope's folder waited before the push, in any environment.
+func (e *editsReview) hasWaitingChange(scope string) bool {
+	folder, _ := signing.SplitQualifiedName(scope)
+	return slices.ContainsFunc(e.status.Sync.Pending, func(p status.Pending) bool {
+		other, _ := signing.SplitUnitName(e.node.Environments, p.Deployment)
+		return other == folder
+	})
+}
+
+// printReapprovals names the deployments that need a new approval under the policy in force.
+func (e *editsReview) printReapprovals() {
+	if e.status == nil || len(e.status.Sync.Outdated) == 0 {
+		return
+	}
+	var names []string
+	for _, o := range e.status.Sync.Outdated {
+		names = append(names, e.status.Cluster.DisplayName(o.Deployment))
+	}
+	fmt.Fprintf(e.session.out, "To approve %s again, a signer runs: %s\n", review.Printable(strings.Join(names, ", ")), reviewCommand)
+}

@@ -1,0 +1,134 @@
+package approve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/cluster/readers"
+	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
+	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// checkEnvironmentsAreDeclared returns an error if an edit is for an environment that only a waiting policy declares.
+// The cluster would read that folder as ordinary files.
+func (e *editsReview) checkEnvironmentsAreDeclared(edits []localgit.Edit) error {
+	inForce, err := e.node.Trust(e.workspace.repo)
+	if err != nil {
+		return err
+	}
+	tip, invalid := fleet.OpenCommit(e.workspace.repo, e.workspace.branch.Commit)
+	for _, edit := range edits {
+		isUndeclared := secretfile.Locate(inForce, edit.Path).Environment == ""
+		if isUndeclared && invalid == nil && secretfile.Locate(tip.Written, edit.Path).Environment != "" {
+			return cli.WithHint(fmt.Errorf("nothing was pushed, because %s is in an environment that the policy in force lacks",
+				review.Printable(edit.Path)), "A change of trust.yaml waits. To see it, run: jaco audit review trust")
+		}
+	}
+	return nil
+}
+
+// checkReaders returns an error if a push would disclose a secret to a key that the policy in force does not trust.
+func (e *editsReview) checkReaders(ctx context.Context, d *editsDraft) error {
+	files, err := newSecrets(d)
+	if err != nil || len(files) == 0 {
+		return err
+	}
+	if e.node == nil {
+		return cli.WithHint(errors.New("only a node can check the readers of the encrypted files"),
+			"Run the command where `jaco status` works.")
+	}
+	return cli.WithClient(e.session.global, func(client *rpc.Client) error {
+		cluster, err := secretfile.OpenCluster(ctx, client, e.workspace.repo)
+		if err != nil {
+			return err
+		}
+		for _, f := range files {
+			unknown, err := cluster.UnknownReaders(ctx, f.path, f.File)
+			if err != nil {
+				return err
+			}
+			if len(unknown) > 0 {
+				return unknownReadersError(f.path, unknown, cluster.Trust, d.policy)
+			}
+		}
+		return nil
+	})
+}
+
+// encryptedFile is a parsed file of a draft.
+type encryptedFile struct {
+	*sops.File
+	path string
+}
+
+// newSecrets returns the encrypted files of a draft, except those that it only moves. It returns an error for a file
+// whose readers cannot be determined.
+func newSecrets(d *editsDraft) (files []encryptedFile, err error) {
+	repo := d.branch.repo
+	for _, edit := range d.commit.Edits {
+		_, isEncrypted := sops.FormatOf(edit.Path)
+		isMoved := slices.ContainsFunc(d.replaced, func(old localgit.Edit) bool { return old.Blob == edit.Blob })
+		if !isEncrypted || path.Base(edit.Path) == readers.ConfigFile || edit.Blob.IsZero() || isMoved {
+			continue
+		}
+		data, err := signing.ReadObject(repo, edit.Blob, signing.BlobObject)
+		if err != nil {
+			return nil, err
+		}
+		parsed, err := sops.Parse(edit.Path, data)
+		if err != nil {
+			return nil, cli.WithHint(fmt.Errorf("nothing was pushed: %s: %w", review.Printable(edit.Path), err),
+				"Move the file out of the clone, and set its values with `jaco bootstrap secret`.")
+		}
+		files = append(files, encryptedFile{parsed, edit.Path})
+	}
+	return files, nil
+}
+
+// unknownReadersError names the keys with the policy in force and the policy of the branch, which may be nil.
+func unknownReadersError(file string, keys []string, inForce, written *signing.Trust) error {
+	var names []string
+	for _, key := range keys {
+		if written != nil && readers.Owner(written, key) != nil {
+			names = append(names, readers.Name(key, written))
+		} else {
+			names = append(names, readers.Name(key, inForce))
+		}
+	}
+	problem := fmt.Sprintf("nothing was pushed, because %s has readers that the trust policy in force lacks: %s", file, strings.Join(names, ", "))
+	return cli.WithHint(errors.New(review.Printable(problem)),
+		"If a change of trust.yaml waits, `jaco audit review trust` shows it. If a key belongs to another cluster, select\n"+
+			"that cluster with --context. To share the file with a key that is no signer's, commit and push it with git.")
+}
+
+// checkPrivileges returns an error if an edited deployment needs a privilege that trust.yaml does not grant. The forecast
+// finds that only with the last approval.
+func checkPrivileges(d *editsDraft) error {
+	tree, invalid := fleet.OpenCommit(d.branch.repo, d.id)
+	if invalid != nil {
+		return nil //nolint:nilerr // an invalid trust.yaml on the branch must not block other edits
+	}
+	drafts, _ := tree.AllDrafts() // the review reports invalid files
+	for _, tag := range d.group.tags {
+		draft, found := drafts[tag.scope]
+		if !found {
+			continue
+		}
+		if missing := draft.MissingPrivileges(); len(missing) > 0 {
+			problem := fmt.Sprintf("%s was not pushed, because it needs privileges that trust.yaml does not grant: %s",
+				tag.scope, strings.Join(missing, ", "))
+			return cli.WithHint(errors.New(review.Printable(problem)), "To grant them, run: jaco status plan --patch | git apply")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,107 @@
+package approve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// workspace reads the uncommitted edits of a clone, and applies them to the head of the deployed branch in memory.
+type workspace struct {
+	repo   *cli.Clone
+	branch cli.BranchTip // the deployed branch, as of the last fetch
+	pushed signing.Hash  // the last commit that this command has pushed to the deployed branch
+}
+
+// cloneEdits is a snapshot of the edits below some paths.
+type cloneEdits struct {
+	local    localgit.Commit // the edits on top of HEAD
+	onBranch []localgit.Edit // the same changes, merged with the deployed branch
+}
+
+// fetch updates w.branch. Without a node, the deployed branch is the default branch of origin.
+func (w *workspace) fetch(ctx context.Context, node *rpc.Position) (err error) {
+	name := w.branch.Name
+	if node != nil {
+		name = node.Branch
+	}
+	if name == "" {
+		standard, err := w.repo.Branch(ctx, "")
+		if err != nil {
+			return cli.WithHint(errors.New("no node answers, and the clone does not show which branch is deployed"),
+				"Check the connection with `jaco status`, or run: git remote set-head origin --auto")
+		}
+		name = standard.Name
+	}
+	w.repo.FetchApprovals(ctx, name)
+	w.branch, err = w.repo.Branch(ctx, "refs/remotes/origin/"+name)
+	return err
+}
+
+func (w *workspace) hasEdits(ctx context.Context, tops []string) (bool, error) {
+	edits, err := w.edits(ctx, tops)
+	return len(edits.onBranch) > 0, err
+}
+
+// edits takes a snapshot of the edits below some top-level paths.
+func (w *workspace) edits(ctx context.Context, tops []string) (e cloneEdits, err error) {
+	dir := w.repo.Dir
+	if e.local.Parent, err = w.head(ctx); err != nil {
+		return e, err
+	}
+	e.local.Message = "Draft"
+	if e.local.Edits, err = localgit.Uncommitted(ctx, dir, e.local.Parent, tops); err != nil {
+		return e, err
+	}
+	if len(e.local.Edits) == 0 || e.local.Parent == w.branch.Commit {
+		e.onBranch = append(e.onBranch, e.local.Edits...)
+		return e, nil
+	}
+	draft, err := e.local.Draft(ctx, dir)
+	if err != nil {
+		return e, err
+	}
+	merged, conflicts, err := localgit.MergeTree(ctx, dir, w.branch.Commit, draft)
+	if err != nil || conflicts {
+		return e, cli.WithHint(fmt.Errorf("git cannot merge your edits with the newer commits of %s", w.branch.Revision),
+			"Your edits are unchanged. To resolve the conflict in this clone, run: "+status.PullCommand)
+	}
+	e.onBranch, err = localgit.Diff(ctx, dir, w.branch.Commit, merged)
+	return e, err
+}
+
+// head returns the commit that is checked out. It returns an error if the clone has work that is neither pushed nor an edit.
+func (w *workspace) head(ctx context.Context) (signing.Hash, error) {
+	head, err := localgit.ReadID(ctx, w.repo.Dir, "rev-parse", "--verify", "HEAD")
+	if err != nil {
+		return head, err
+	}
+	if unmerged, _ := w.repo.Output(ctx, "ls-files", "--unmerged"); unmerged != "" { // other commands report a broken clone
+		return head, cli.WithHint(errors.New("this clone has an unresolved conflict"),
+			"`git status` lists the files. Edit them, and mark them as resolved with `git add`.")
+	}
+	fork, err := w.repo.MergeBase(ctx, head, w.branch.Commit)
+	if err != nil {
+		return head, fmt.Errorf("HEAD and %s have no common history in this clone", w.branch.Revision)
+	}
+	if fork != head { // their messages may have trailers, which a review does not show
+		return head, cli.WithHint(fmt.Errorf("this clone has commits that %s lacks", w.branch.Revision),
+			"Push them with `git push`. To turn them into edits instead, run: git reset --soft "+fork.Short())
+	}
+	return head, nil
+}
+
+// featureBranch returns the branch that is checked out, or "" for the deployed branch.
+func (w *workspace) featureBranch(ctx context.Context) string {
+	current, _ := w.repo.Output(ctx, "branch", "--show-current") // empty for a detached HEAD
+	if current == w.branch.Name {
+		return ""
+	}
+	return current
+}

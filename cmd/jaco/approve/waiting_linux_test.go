@@ -1,0 +1,65 @@
+package approve_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
+)
+
+func TestOneListHasChangesReleasesAndCommands(t *testing.T) {
+	m := clitest.NewPipelineTeam(t, 2)
+	m.Stage("v2")
+	wantParts(t, m.As("alice").Type("audit review shop@prod --promote-from staging --sign"), "runs: jaco audit review --sign")
+	m.Sh("mkdir -p deployments/blog && echo 'services: {web: {image: blog:1}}' > deployments/blog/compose.yaml")
+	wantParts(t, m.Type(signEdits), "Next, bob or carol runs: jaco audit review --sign")
+	const tag = "exec/shop@staging/web/1"
+	command := status.Action{
+		Tag: tag, Action: signing.ActionExec, Service: "web", State: status.TagPending, Signers: []string{"alice"},
+		Command: "seed", Timeout: 90, Revision: m.Tip(), Approve: "git tag -s …", Review: "jaco audit review --sign",
+	}
+	m.Node.Adjust = func(d *status.Deployment) {
+		if d.Environment == "staging" {
+			d.Actions = []status.Action{command}
+		}
+	}
+
+	out := m.Type("audit review --sign")
+	wantParts(t, out, "You have signed the change of blog", "You have signed the command", "![y/N]", "!error")
+
+	var questions []string
+	person := clitest.Person{Confirm: func(question string) string {
+		questions = append(questions, question)
+		if strings.Contains(question, "command") {
+			return "n"
+		}
+		return "y"
+	}}
+	out = m.As("bob").AtTerminal(t.Context(), person, "audit", "review", "--sign")
+	t.Log(out)
+	wantParts(t, strings.Join(questions, "\n"), "Approve this change of blog", "Release this to shop@prod", "command")
+	wantParts(t, out, "blog@prod  Synced  Healthy", "shop@prod  Synced  Healthy", "!error")
+	wantParts(t, m.ApprovedImages("prod"), "v2")
+}
+
+func TestTagThatCannotCountIsRefusedBeforeTheDiff(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(2))
+	m.Edit(clitest.ShopFile, "s/a0/a1/").Push()
+	wantParts(t, m.As("erin").Run("y\n", "audit review --sign"), "Your tag would not count", "!A: a1", "error: nothing was signed")
+	wantParts(t, m.Run("", "audit review"), "Your tag would not count", "A: a1")
+}
+
+func TestPipedNameApprovesOnlyTheFirstEnvironmentsChange(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(2), "prod", "staging", "qa")
+	m.Edit(clitest.ShopFile, "s/a0/a1/")
+	m.Sh("echo X=1 > " + clitest.StagingFolder + ".env && git add -A && git commit -q --no-gpg-sign -m Guest")
+	m.Push()
+	out := m.As("bob").Run("y\n", "audit review shop --sign")
+	wantParts(t, out, "does not approve the other change that waits in shop@staging", "!X=1", "!error")
+	m.WantWaiting("shop--staging")
+
+	wantParts(t, m.As("carol").Run("y\n", "audit review shop --sign"), "!Pushed", "!error")
+	wantParts(t, m.Run("", "audit review shop --sign --yes"), "X=1", "Pushed")
+}

@@ -1,0 +1,66 @@
+package worktree
+
+import (
+	"context"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+)
+
+// SignRequest holds the arguments of a Signer.
+type SignRequest struct {
+	Dir     string // any directory in the clone
+	Message string // of the commits
+	Yes     bool   // do not ask
+}
+
+// Signer shows the edits in a clone, signs and pushes them, and waits for the result.
+type Signer func(*cobra.Command, SignRequest) error
+
+// SignFlags holds the flags --sign and --yes of a command that edits a clone.
+type SignFlags struct {
+	Sign   bool
+	yes    bool
+	cmd    *cobra.Command
+	signer Signer
+}
+
+// AddSignFlags registers the flags.
+func AddSignFlags(cmd *cobra.Command, signer Signer) *SignFlags {
+	f := &SignFlags{cmd: cmd, signer: signer}
+	cmd.Flags().BoolVar(&f.Sign, "sign", false, "then show the clone's edits, ask, sign and push them, and wait")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "with --sign, do not ask for confirmation")
+	return f
+}
+
+// UpdateClone checks the flags. With --sign, it then fast-forwards the clone that contains dir.
+func (f *SignFlags) UpdateClone(ctx context.Context, dir string) error {
+	if f.yes && !f.Sign {
+		return cli.Usagef("--yes requires --sign")
+	}
+	if f.Sign {
+		localgit.FastForward(ctx, dir)
+	}
+	return nil
+}
+
+// SignEdits calls the command's Signer.
+func (f *SignFlags) SignEdits(dir, message string) error {
+	return f.signer(f.cmd, SignRequest{Dir: dir, Message: message, Yes: f.yes})
+}
+
+// SignCommand returns the command that signs and pushes the edits in the clone whose root is dir.
+func SignCommand(dir, message string) string {
+	command := status.SignEditsCommand(terminal.Sanitize(message))
+	here, _ := os.Stat(".") // SameFile is false for a missing directory
+	root, _ := os.Stat(dir)
+	if !os.SameFile(here, root) {
+		command += " --repo " + status.ShellQuote(terminal.Sanitize(dir))
+	}
+	return command
+}
