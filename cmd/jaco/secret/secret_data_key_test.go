@@ -149,7 +149,7 @@ func TestRotationDropsAReaderWhoMayNotApprove(t *testing.T) {
 	m.PushAll("alice")
 	m.As("root").Edit("trust.yaml", `s/^version: .*/version: 2/; s/, carol//`).Push()
 	out := m.As("alice").Run("", "bootstrap secret "+file+" --rotate")
-	wantParts(t, out, "Readers: shop@prod, alice, bob\n", "may not approve this file: carol")
+	wantParts(t, out, "Readers: alice, bob, shop@prod\n", "may not approve this file: carol")
 	wantParts(t, m.SOPSDecrypt("carol", file), "!A=value")
 	wantParts(t, m.SOPSDecrypt("bob", file), "A=value")
 }
