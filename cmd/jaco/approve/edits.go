@@ -3,7 +3,6 @@ package approve
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -163,9 +162,6 @@ func (e *editsReview) reviewOthers(ctx context.Context) error {
 		_, err := fmt.Fprintln(s.out, "No node has answered. To follow the result, run: jaco status --wait")
 		return err
 	}
-	if err := e.approveNewEnvironments(ctx, d.group.tags); err != nil {
-		return err
-	}
 	if err := e.refresh(ctx); err != nil {
 		return err
 	}
@@ -235,55 +231,6 @@ func (e *editsReview) present(ctx context.Context, d *editsDraft) (isOnBranch bo
 	d.commit.Message = cmp.Or(e.message, "Change "+cmp.Or(scopesOf(d.group.tags), "files that no deployment uses"))
 	pusher := editsPusher{workspace: &e.workspace, node: e.node, draft: d, key: s.key, out: s.out}
 	return pusher.push(ctx)
-}
-
-// approveNewEnvironments continues with the ordinary review of the deployments that the commit has added, if the
-// author's signature does not count for them. The commit's diff lacks the shared files, which they also run. The
-// function updates the outcomes of the tags.
-func (e *editsReview) approveNewEnvironments(ctx context.Context, tags []reviewTag) error {
-	s := e.session
-	isUnapproved := func(scope string) bool {
-		at := slices.IndexFunc(tags, func(tag reviewTag) bool { return tag.scope == scope })
-		unit, err := cli.DeploymentIn(e.node.Environments, scope)
-		if at < 0 || err != nil || !e.node.Units[unit].Tree.IsZero() {
-			return false
-		}
-		o := tags[at].outcome.outcomes[0]
-		return o.State == review.Waits && len(o.Have) == 0 && !(s.unattended && e.hasWaitingChange(scope))
-	}
-	if !slices.ContainsFunc(tags, func(tag reviewTag) bool { return isUnapproved(tag.scope) }) {
-		return nil
-	}
-	fmt.Fprint(s.out, "A new environment also runs files that your commit does not change, so it needs your approval of all files.\n\n")
-	return s.inCluster(ctx, "", false, func(ctx context.Context, _ *rpc.Client, r *clusterReviewer) error {
-		r.status.Sync.Outdated = nil
-		r.status.Sync.Pending = slices.DeleteFunc(r.status.Sync.Pending, func(p status.Pending) bool {
-			scope := r.status.Cluster.DisplayName(p.Deployment)
-			return !isUnapproved(scope) || p.Revision != e.workspace.pushed.String()
-		})
-		groups, err := r.waiting(ctx)
-		if err != nil || len(groups) == 0 {
-			return err
-		}
-		pushed, err := s.present(ctx, groups)
-		for _, approval := range pushed {
-			at := slices.IndexFunc(tags, func(tag reviewTag) bool { return tag.scope == approval.scope })
-			tags[at].outcome = approval.outcome
-		}
-		if errors.Is(err, errNotSigned) {
-			return nil
-		}
-		return err
-	})
-}
-
-// hasWaitingChange reports whether a change of a scope's folder waited before the push, in any environment.
-func (e *editsReview) hasWaitingChange(scope string) bool {
-	folder, _ := signing.SplitQualifiedName(scope)
-	return slices.ContainsFunc(e.status.Sync.Pending, func(p status.Pending) bool {
-		other, _ := signing.SplitUnitName(e.node.Environments, p.Deployment)
-		return other == folder
-	})
 }
 
 // printReapprovals names the deployments that need a new approval under the policy in force.

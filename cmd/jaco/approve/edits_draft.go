@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
@@ -116,7 +117,49 @@ func (e *editsReview) draftOthers(ctx context.Context) (*editsDraft, error) {
 	if err := e.checkReaders(ctx, d); err != nil {
 		return nil, err
 	}
-	return d, checkPrivileges(d)
+	if err := checkPrivileges(d); err != nil {
+		return nil, err
+	}
+	return d, e.showWholeNewEnvironments(d)
+}
+
+// showWholeNewEnvironments replaces the review of each environment that a draft adds to an existing folder with a
+// review of all its files. The commit's signature cannot approve such an environment, because it also runs shared files
+// that the commit does not change. The author therefore signs a tag too.
+func (e *editsReview) showWholeNewEnvironments(d *editsDraft) error {
+	for i := range d.group.tags {
+		tag := &d.group.tags[i]
+		folder, environment := signing.SplitQualifiedName(tag.scope)
+		unit, isCovered := d.branch.unitOnNode(folder, environment)
+		if environment == "" || !isCovered || !e.node.Units[unit].Tree.IsZero() {
+			continue
+		}
+		if e.session.unattended && e.hasWaitingChange(folder) { // a script would approve somebody else's files
+			continue
+		}
+		request := signing.CompareRequest{Unit: unit, Environments: e.node.Environments, Head: d.id}
+		c, all, err := compare(d.branch.repo, d.branch.trust, request)
+		if err != nil {
+			return err
+		}
+		if c.To.Tree.IsZero() { // the edits remove an environment that has never run
+			continue
+		}
+		all.Commits = nil
+		d.group.sections[tag.section] = reviewSection{Review: all, kind: "All files of", commits: ", which is new"}
+		whole := approvalTag(c, tag.scope, "")
+		whole.section, whole.isNeeded = tag.section, true
+		*tag = whole
+	}
+	return nil
+}
+
+// hasWaitingChange reports whether a change of a folder waits in any environment.
+func (e *editsReview) hasWaitingChange(folder string) bool {
+	return slices.ContainsFunc(e.status.Sync.Pending, func(p status.Pending) bool {
+		other, _ := signing.SplitUnitName(e.node.Environments, p.Deployment)
+		return other == folder
+	})
 }
 
 // render prints the review, and the diff of each edited file that the review lacks.
@@ -146,6 +189,20 @@ func (d *editsDraft) render(out io.Writer) error {
 	return nil
 }
 
+// predict returns the outcome of one change with the signature of the commit, and with its tag if that is needed.
+func (d *editsDraft) predict(tag reviewTag, key string) tagOutcome {
+	if !tag.isNeeded {
+		return predictTag(d.branch, tag, "")
+	}
+	predicted := predictTag(d.branch, tag, key)
+	for i, o := range predicted.outcomes {
+		if o.State == review.Waits { // the verifier's reason is about the commit's signature
+			predicted.outcomes[i].Reason = fmt.Sprintf("%d of %d approvals; waiting for %s", len(o.Have), o.Need, awaitedSigner(o))
+		}
+	}
+	return predicted
+}
+
 // plannedCommit rewords the placeholder that a forecast has for the id of a planned commit.
 var plannedCommit = strings.NewReplacer("commit <merge>", "your commit", "trust change <merge>", "your change")
 
@@ -159,7 +216,7 @@ func (d *editsDraft) showOutcomes(out io.Writer, key string) error {
 		var all []review.Outcome
 		for i := range d.group.tags {
 			tag := &d.group.tags[i]
-			tag.outcome = predictTag(d.branch, *tag, "")
+			tag.outcome = d.predict(*tag, key)
 			renderReleases(out, *tag)
 			all = append(all, tag.outcome.outcomes...)
 		}

@@ -241,7 +241,8 @@ func TestNewEnvironmentsGetTheirSecretsAndTheAuthorsApproval(t *testing.T) {
 
 	out := m.As("root").Type("bootstrap environment add shop staging --sign")
 	t.Log(out)
-	wantParts(t, out, "Value of shop/env/staging/app.sops.env DB", "Value of shop/env/staging/users.sops.txt", "Next, ", "!error")
+	wantParts(t, out, "Value of shop/env/staging/app.sops.env DB", "Value of shop/env/staging/users.sops.txt",
+		"All files of shop@staging", "!no longer backed up", "Pushed the tag", "Next, ", "!error")
 	wantParts(t, m.As("root").Type("audit review --sign"), "You have signed", "![y/N]", "!error")
 	wantParts(t, m.As("bob").Type("audit review --sign"), "shop@staging  Synced  Healthy", "!error")
 	m.WantWaiting()

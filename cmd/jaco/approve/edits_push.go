@@ -48,9 +48,8 @@ func (p *editsPusher) push(ctx context.Context) (isOnBranch bool, err error) {
 		switch {
 		case refusal == nil || w.repo.Contains(ctx, w.branch.Commit, id): // the host's answer may have been lost
 			fmt.Fprintf(p.out, "Pushed %s to %s\n", id.Short(), w.branch.Name)
-			w.pushed = id
 			p.updateClone(ctx, id)
-			return true, nil
+			return true, p.approveNewEnvironments(ctx, id)
 		case w.branch.Commit == commit.Parent:
 			return false, p.pushOwnBranch(ctx, commit, id, refusal)
 		case attempt == maxPushAttempts:
@@ -71,6 +70,24 @@ func (p *editsPusher) sign(ctx context.Context, commit localgit.Commit) (signing
 	}
 	p.key = key
 	return id, p.draft.showOutcomes(p.out, key)
+}
+
+// approveNewEnvironments pushes the tags that a commit on the deployed branch needs besides its signature.
+func (p *editsPusher) approveNewEnvironments(ctx context.Context, id signing.Hash) error {
+	var tags []reviewTag
+	for _, tag := range p.draft.group.tags {
+		if tag.isNeeded && !tag.outcome.cannotCount() {
+			tag.commit, tag.name = id, approvalTagName(tag.scope, id, "")
+			tags = append(tags, tag)
+		}
+	}
+	if len(tags) == 0 {
+		return nil
+	}
+	if err := signGroup(ctx, p.draft.branch, tags, p.key, p.out); err != nil {
+		return cli.WithHint(err, "The commit is pushed. To approve its new environments, run: "+reviewCommand)
+	}
+	return nil
 }
 
 // checkOnlyImagesChanged returns an error unless the commits since the review only set image tags in unedited files.

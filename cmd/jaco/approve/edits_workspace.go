@@ -16,7 +16,6 @@ import (
 type workspace struct {
 	repo   *cli.Clone
 	branch cli.BranchTip // the deployed branch, as of the last fetch
-	pushed signing.Hash  // the last commit that this command has pushed to the deployed branch
 }
 
 // cloneEdits is a snapshot of the edits below some paths.

@@ -76,7 +76,7 @@ func checkRequestKey(b *branchForecaster, tag reviewTag, id signing.Hash) error 
 }
 
 func (q *request) review(ctx context.Context, s *reviewSession) error {
-	return s.inCluster(ctx, s.name, false, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
+	return s.inCluster(ctx, false, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
 		return s.reviewRequest(ctx, client, r, q)
 	})
 }

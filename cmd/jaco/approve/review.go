@@ -166,9 +166,9 @@ type reviewSession struct {
 // clusterReview is the part of a task that needs the cluster's status.
 type clusterReview func(context.Context, *rpc.Client, *clusterReviewer) error
 
-// inCluster connects to the cluster, and calls run with a reviewer of the named deployment. An urgent task waits neither
-// for a poll of the repository nor for the approval tags.
-func (s *reviewSession) inCluster(ctx context.Context, name string, isUrgent bool, run clusterReview) error {
+// inCluster connects to the cluster, and calls run. An urgent task waits neither for a poll of the repository nor for
+// the approval tags.
+func (s *reviewSession) inCluster(ctx context.Context, isUrgent bool, run clusterReview) error {
 	return cli.WithClient(s.global, func(client *rpc.Client) error {
 		if !isUrgent {
 			cli.AwaitHead(ctx, client)
@@ -182,7 +182,7 @@ func (s *reviewSession) inCluster(ctx context.Context, name string, isUrgent boo
 		if needsTags := node == nil || !isUrgent && mayWait; needsTags {
 			s.repo.FetchApprovals(ctx, "")
 		}
-		r, err := newClusterReviewer(ctx, s.repo, st, node, name)
+		r, err := newClusterReviewer(ctx, s.repo, st, node, s.name)
 		if err != nil {
 			return err
 		}

@@ -218,7 +218,7 @@ type rollbackTask struct {
 }
 
 func (t rollbackTask) review(ctx context.Context, s *reviewSession) error {
-	return s.inCluster(ctx, s.name, true, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
+	return s.inCluster(ctx, true, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
 		groups, err := r.rollback(ctx, t.to, t.options)
 		if err != nil {
 			return err

@@ -33,6 +33,7 @@ type reviewTag struct {
 	infix, trailers string // the parts of the name and of the message that a list keeps
 	part            string // tags with the same part share one of several piped answers
 	staysRolledBack bool   // a requested rollback holds the approved change back
+	isNeeded        bool   // the signature of a commit with this change does not approve it
 	section         int    // the index of the tag's first review in its group
 	outcome         tagOutcome
 	change          [2]signing.Content // the old and the new content that an approval tag names

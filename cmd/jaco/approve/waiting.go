@@ -23,7 +23,7 @@ func (waitingTask) review(ctx context.Context, s *reviewSession) error {
 	if s.sign && !s.unattended {
 		return (&inbox{session: s}).review(ctx)
 	}
-	return s.inCluster(ctx, s.name, false, s.reviewWaiting)
+	return s.inCluster(ctx, false, s.reviewWaiting)
 }
 
 // reviewWaiting lists what waits, or signs for a script. A script approves only changes. It stops once a change is
@@ -85,7 +85,7 @@ type inbox struct {
 func (b *inbox) review(ctx context.Context) error {
 	s := b.session
 	s.key = s.repo.ConfiguredKey(ctx)
-	return s.inCluster(ctx, s.name, false, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
+	return s.inCluster(ctx, false, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
 		s.requests = waitingRequests(r.status, r.unit)
 		for _, line := range s.requests {
 			terminal.Println(s.out, line, "  ")

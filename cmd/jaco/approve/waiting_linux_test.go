@@ -40,7 +40,7 @@ func TestOneListHasChangesReleasesAndCommands(t *testing.T) {
 	out = m.As("bob").AtTerminal(t.Context(), person, "audit", "review", "--sign")
 	t.Log(out)
 	wantParts(t, strings.Join(questions, "\n"), "Approve this change of blog", "Release this to shop@prod", "command")
-	wantParts(t, out, "blog@prod  Synced  Healthy", "shop@prod  Synced  Healthy", "!error")
+	wantParts(t, out, "blog  Synced  Healthy", "shop@prod  Synced  Healthy", "!error")
 	wantParts(t, m.ApprovedImages("prod"), "v2")
 }
 

@@ -163,5 +163,5 @@ func (w *withdrawal) describe() []string {
 type withdrawalTask struct{}
 
 func (withdrawalTask) review(ctx context.Context, s *reviewSession) error {
-	return s.inCluster(ctx, s.name, false, s.reviewWithdrawal)
+	return s.inCluster(ctx, false, s.reviewWithdrawal)
 }
