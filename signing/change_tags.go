@@ -361,7 +361,10 @@ func (m *tagMatcher) resolveHead(s *statement, head Hash, last Change) ([]Hash, 
 
 // limitedHistory returns a history for the commits that are read for one tag.
 func (m *tagMatcher) limitedHistory() *history {
-	return newHistory(&limitedSource{src: m.step.verifier.history.src, objects: maxHeadCommits, bytes: maxHeadBytes})
+	full := m.step.verifier.history
+	limited := newHistory(&limitedSource{src: full.src, objects: maxHeadCommits, bytes: maxHeadBytes})
+	limited.refusesUnknownHeaders = full.refusesUnknownHeaders
+	return limited
 }
 
 // errBadBase means that a tag's Base trailer is invalid. The tag then approves nothing.

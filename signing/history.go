@@ -45,6 +45,8 @@ type history struct {
 	// exactMerges makes the result of newCommits independent of commit dates. It depends on the
 	// rules for the same reason.
 	exactMerges bool
+	// refusesUnknownHeaders makes a commit with an unknown header malformed, instead of unsigned.
+	refusesUnknownHeaders bool
 	// checkPolicy is Rules.checkPolicy, or nil to accept every field.
 	checkPolicy func(*Trust) error
 }
@@ -94,7 +96,11 @@ func (h *history) commit(id Hash) (*Commit, error) {
 			return nil, err
 		}
 	}
-	c, err := DecodeCommit(data)
+	decode := gitobject.DecodeExtendedCommit
+	if h.refusesUnknownHeaders {
+		decode = gitobject.DecodeCommit
+	}
+	c, err := decode(data)
 	if err != nil {
 		return nil, err
 	}

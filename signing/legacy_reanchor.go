@@ -14,7 +14,10 @@ func (legacyProcedure) reanchor(rv *rangeVerifier, to *reanchorTarget, offers []
 // the policy in force must have a higher version, and the reanchor's signers must meet its root
 // threshold too. If the target is not acceptable, the result "problem" explains why.
 func (rv *rangeVerifier) reanchorTrust(to *reanchorTarget, offers []*tagOffer) (next *Trust, problem string, err error) {
-	if next, err = LoadTrust(rv.history.src, to.commit); err == nil {
+	if _, err = rv.history.commit(to.commit); err == nil { // unlike LoadTrust, this refuses an unknown header
+		next, err = LoadTrust(rv.history.src, to.commit)
+	}
+	if err == nil {
 		err = rv.opts.Rules.checkPolicy(next)
 	}
 	switch {

@@ -83,7 +83,7 @@ func ReadObject(src Source, id Hash, want ObjectType) ([]byte, error) {
 	return gitobject.ReadObject(src, id, want)
 }
 
-// ReadCommit reads and decodes a commit.
+// ReadCommit reads and decodes a commit. A commit with an unknown header is returned without its signature.
 func ReadCommit(src Source, id Hash) (*Commit, error) { return gitobject.ReadCommit(src, id) }
 
 // ReadTree reads and decodes a tree.

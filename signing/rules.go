@@ -28,6 +28,7 @@ const (
 	// ends a requested rollback.
 	RulesRelease7
 	// RulesRelease8 adds Trust.DowngradeApprovals, and the fields host and scheme of x-jaco-healthcheck.
+	// A commit with an unknown header counts as unsigned, where earlier rules refuse it as malformed.
 	RulesRelease8
 )
 
@@ -72,6 +73,9 @@ type ruleSet struct {
 
 	// readsLists counts the entries of a tag with the scope ListScope.
 	readsLists bool
+
+	// acceptsUnknownHeaders treats a commit with an unknown header as unsigned, and not as malformed.
+	acceptsUnknownHeaders bool
 }
 
 // ruleSet returns the behavior of a version. Each version includes the earlier versions.
@@ -105,6 +109,9 @@ func (r Rules) ruleSet() ruleSet {
 	}
 	if r >= RulesRelease7 {
 		set.readsLists = true
+	}
+	if r >= RulesRelease8 {
+		set.acceptsUnknownHeaders = true
 	}
 	return set
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/signing/gitobject"
+
 	"github.com/jaco-sh/jaco/desired/limit"
 )
 
@@ -201,6 +203,11 @@ func (t *Trust) SignerOf(c *Commit, now time.Time) (Approval, error) {
 // *refusalError. For a suspended key, both results are set.
 func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, error) {
 	key, forgeFormat, err := t.keyring.verify(payload, signature, now)
+	if errors.Is(err, ErrUnsigned) {
+		if c, err := gitobject.DecodeExtendedCommit(payload); err == nil && c.UnknownHeader != "" {
+			return Approval{}, refuse(ReasonUnsigned, "the commit counts as unsigned, because it has the unknown header %q", c.UnknownHeader)
+		}
+	}
 	if errors.Is(err, ErrUnsigned) && t.hasForge() && isMerge(payload) {
 		return Approval{}, refuse(ReasonUnsigned, "the merge commit is not signed. If the forge's merge button created it, configure the forge to sign merges "+
 			"(Forgejo and Gitea: set MERGES = always under [repository.signing] in app.ini; GitLab: enable signing of web-based commits)")

@@ -152,6 +152,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 	h.environment = firstEnvironment(from.Environments)
 	h.stopAtAncestors = rules.stopAtAncestors
 	h.exactMerges = rules.exactMerges
+	h.refusesUnknownHeaders = !rules.acceptsUnknownHeaders
 	h.checkPolicy = opts.Rules.checkPolicy
 	rv := &rangeVerifier{
 		history:      h,

@@ -48,6 +48,8 @@ type Commit struct {
 	// MergeTags holds the raw tag objects of the mergetag headers, unfolded. Use DecodeTag to
 	// decode them.
 	MergeTags [][]byte
+	// UnknownHeader is the name of the first header that DecodeExtendedCommit skipped, or "".
+	UnknownHeader string
 	// Signature is the unfolded gpgsig header, or nil for an unsigned commit.
 	Signature []byte
 	// Payload is the signed data: the raw object without its gpgsig header.
@@ -64,13 +66,17 @@ type Commit struct {
 // Any other input returns an error that wraps ErrMalformed. This ensures that two parsers cannot
 // interpret the same commit differently.
 func DecodeCommit(data []byte) (*Commit, error) {
+	return decodeCommit(headerReader{data: data})
+}
+
+func decodeCommit(r headerReader) (*Commit, error) {
+	data := r.data
 	if len(data) > maxCommitSize {
 		return nil, Malformed("commit has %d bytes, the limit is %d", len(data), maxCommitSize)
 	}
 	if i := bytes.IndexByte(data, 0); i >= 0 {
 		return nil, Malformed("commit contains a NUL byte at offset %d", i)
 	}
-	r := headerReader{data: data}
 	c := &Commit{}
 	if err := r.commitHeaders(c); err != nil {
 		return nil, fmt.Errorf("commit header line %d: %w", r.line, err)
@@ -112,6 +118,9 @@ func (r *headerReader) commitHeaders(c *Commit) error {
 // extraHeaders reads the mergetag and change-id headers, then the signature.
 func (r *headerReader) extraHeaders(c *Commit) error {
 	for changes := 0; ; {
+		if err := r.skipUnknown(c); err != nil {
+			return err
+		}
 		switch {
 		case r.at("mergetag"):
 			tag, err := r.folded("mergetag")
@@ -141,6 +150,13 @@ func (r *headerReader) signature(c *Commit) error {
 		}
 	}
 	end := r.offset
+	if err := r.skipUnknown(c); err != nil {
+		return err
+	}
+	if c.UnknownHeader != "" {
+		c.Signature = nil
+		c.MergeTags = nil
+	}
 	c.Payload = r.data
 	if c.Signature != nil {
 		c.Payload = append(append(make([]byte, 0, len(r.data)), r.data[:start]...), r.data[end:]...)

@@ -15,6 +15,8 @@ type headerReader struct {
 	data   []byte
 	offset int // start of the next unread line
 	line   int // number of the last line read, starting at 1
+
+	skipsUnknown bool // see DecodeExtendedCommit
 }
 
 // at reports whether the next line is a header of the given key.

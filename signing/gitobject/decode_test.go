@@ -271,3 +271,42 @@ func TestChangeID(t *testing.T) {
 		t.Error("two of them are taken")
 	}
 }
+
+func TestDecodeExtendedCommit(t *testing.T) {
+	const butler = "gitbutler-headers-version 2\ngitbutler-change-id 7c5a\n"
+	before := func(headers string) []byte {
+		return []byte(strings.Replace(plainCommit, "gpgsig", headers+"gpgsig", 1))
+	}
+	plain, err := DecodeExtendedCommit([]byte(plainCommit))
+	if err != nil || plain.Signature == nil {
+		t.Fatalf("a commit without an unknown header: %v: %+v", err, plain)
+	}
+	for name, data := range map[string][]byte{
+		"gitbutler-headers-version": before("encoding UTF-8\n" + butler + "change-id x\n"),
+		"predecessor":               before("mergetag x\npredecessor 1\n tree 2\n"),
+		"HG:extra":                  []byte(strings.Replace(plainCommit, "\n\n", "\nHG:extra x\n\n", 1)),
+	} {
+		c, err := DecodeExtendedCommit(data)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if c.UnknownHeader != name || c.Signature != nil || c.MergeTags != nil {
+			t.Errorf("%s: want an unsigned commit, got %+v", name, c)
+		}
+		if c.Tree != plain.Tree || c.Message != plain.Message {
+			t.Errorf("%s: the tree or the message differs: %+v", name, c)
+		}
+		_, err = DecodeCommit(data)
+		checkMalformed(t, err, "unexpected header")
+	}
+	id := strings.Repeat("2", 40)
+	for _, line := range []string{
+		"tree " + id, "Tree " + id, "tree\t" + id + " x", "parent " + id, "author A <a> 1 +0000", "committer A <a> 1 +0000",
+		"encoding a", "gpgsig x", "change-id a\nchange-id b", "no-value",
+	} {
+		_, err := DecodeExtendedCommit(before(butler + line + "\n"))
+		checkMalformed(t, err, "unexpected header")
+	}
+	_, err = DecodeExtendedCommit([]byte(strings.Replace(plainCommit, "parent", butler+"parent", 1)))
+	checkMalformed(t, err, `expected header "author"`)
+}

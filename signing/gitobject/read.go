@@ -27,13 +27,13 @@ func ReadObject(src Source, id Hash, want ObjectType) ([]byte, error) {
 	return object.Data, nil
 }
 
-// ReadCommit reads and decodes a commit. It returns any error from ReadObject or DecodeCommit.
+// ReadCommit reads and decodes a commit. It returns any error from ReadObject or DecodeExtendedCommit.
 func ReadCommit(src Source, id Hash) (*Commit, error) {
 	data, err := ReadObject(src, id, CommitObject)
 	if err != nil {
 		return nil, err
 	}
-	commit, err := DecodeCommit(data)
+	commit, err := DecodeExtendedCommit(data)
 	if err != nil {
 		return nil, fmt.Errorf("commit %s: %w", id, err)
 	}

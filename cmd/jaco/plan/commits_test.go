@@ -1,9 +1,12 @@
 package plan
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/scheduler/dryrun"
@@ -43,6 +46,32 @@ func TestCommitsOfAnOlderPolicy(t *testing.T) {
 		verifyCommits(t.Context(), repo, nil, plan, false)
 		if warnings := strings.Join(plan.Warnings, "\n"); len(plan.Refused) != want.refused || !strings.Contains(warnings, want.warning) || want.warning == "" && warnings != "" {
 			t.Errorf("under version %d: refused %+v, warnings %q", version, plan.Refused, warnings)
+		}
+	}
+}
+
+// TestCommitWithAnUnknownHeader checks that the plan reports a commit from GitButler as the cluster's rules would.
+func TestCommitWithAnUnknownHeader(t *testing.T) {
+	fleet := newFleet(t)
+	git := func(args ...string) string {
+		return strings.TrimSpace(rig.Must[string](t)(localgit.Output(t.Context(), fleet.Dir, args...)))
+	}
+	accepted := rig.Must[signing.Hash](t)(signing.ParseHash(git("rev-parse", "HEAD")))
+	rig.Must[string](t)(fleet.CommitFiles(t.Context(), map[string]string{"README.md": "more"}, rig.CommitOptions{Message: "change"}))
+	file := filepath.Join(t.TempDir(), "commit")
+	text := strings.Replace(git("cat-file", "commit", "HEAD"), "\n\n", "\ngitbutler-headers-version 2\n\n", 1)
+	check(t, os.WriteFile(file, []byte(text+"\n"), 0o600))
+	git("reset", "--hard", git("hash-object", "-t", "commit", "-w", file))
+	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), fleet.Dir, nil))
+	defer repo.Close()
+	for rules, want := range map[signing.Rules]signing.Reason{
+		signing.RulesRelease7: signing.ReasonMalformed,
+		signing.RulesRelease8: signing.ReasonUnsigned,
+	} {
+		plan := &dryrun.Plan{Against: accepted, TrustVersion: 1}
+		verifyCommits(t.Context(), repo, &rpc.Position{Rules: rules}, plan, false)
+		if len(plan.Refused) != 1 || plan.Refused[0].Reason != string(want) || !strings.Contains(plan.Refused[0].Message, "gitbutler-headers-version") {
+			t.Errorf("rules %d: refused %+v, warnings %q", rules, plan.Refused, plan.Warnings)
 		}
 	}
 }
