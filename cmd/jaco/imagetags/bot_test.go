@@ -82,6 +82,7 @@ func TestPatchReplacesAStaleBotRule(t *testing.T) {
 	_, command, _ := strings.Cut(warnings, "run in a clone: jaco ")
 	command, _, _ = strings.Cut(command, "\n")
 	_, notes := m.As("root").ApplyPatch(command)
+	wantParts(t, notes, "update jaco in all pipelines and on all computers")
 	m.RunPrinted(notes, "git add trust.yaml")
 	wantParts(t, strings.Join(m.OfflinePlan("").Warnings, "\n"), "!--patch")
 	for _, signer := range []string{"carol", "bot"} {

@@ -21,6 +21,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
+// updateClientsStep accompanies each patch that adds a field which older versions of jaco refuse.
+const updateClientsStep = "First update jaco in all pipelines and on all computers, because older versions cannot read the new field."
+
 // PatchFlags holds the flags that print a remedy as a patch.
 type PatchFlags struct {
 	enabled bool
@@ -412,7 +415,7 @@ func (j *patchJob) patchPolicy(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	raised, err := raiseTrustVersion(ctx, j.tree, j.clusters[0].policy)
-	return append(steps, raised...), err
+	return slices.Concat(steps, raised, []string{updateClientsStep}), err
 }
 
 // check returns an error if the patch changes more than the deployments of the chosen remedies, or the reach of previews.

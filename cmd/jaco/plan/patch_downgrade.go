@@ -22,6 +22,5 @@ func patchDowngradeApprovals(tree *patchTree) (steps []string, err error) {
 	}
 	tree.write(trustFile, text)
 	return []string{"Sets downgrade_approvals to " + signers + ". That many approvers can then roll a web service back, " +
-		"and start its old image on the data that the new image has written. " +
-		"First update jaco on all computers and in all pipelines, because older versions cannot read the field."}, nil
+		"and start its old image on the data that the new image has written."}, nil
 }

@@ -46,7 +46,7 @@ func patchReach(tree *patchTree, folder string) (steps []string, err error) {
 		}
 		tree.write(file, text)
 		steps = []string{"Limits the previews to public addresses. If they call their own domain or a private address, " +
-			"list it under `reach` (docs/reference/jaco-yaml.md#reach)."}
+			"list it under `reach` (docs/reference/jaco-yaml.md#reach).", updateClientsStep}
 	}
 	return steps, nil
 }

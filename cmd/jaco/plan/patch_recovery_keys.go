@@ -105,6 +105,9 @@ func patchRecoveryKeys(tree *patchTree, path string, trust *signing.Trust, curre
 			"With access to the target, any one of them "+
 			"opens all backups and secrets. A restore needs the private key's file, because an SSH agent cannot decrypt.")
 	}
+	if settings.Backup.RecoveryKeys == nil {
+		printWrapped(notes, "", updateClientsStep)
+	}
 	fmt.Fprintln(notes, "Apply the patch in the clone's top folder, then commit and push it.")
 	return nil
 }
