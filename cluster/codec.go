@@ -124,6 +124,16 @@ func EncodeMeta(meta Meta) ([]byte, error) {
 	return body, errors.Join(w.err, err)
 }
 
+// MetaFormat returns the log format in an encoded Meta, even if this version cannot decode the rest. It returns 0
+// for malformed data.
+func MetaFormat(body []byte) uint32 {
+	m := &jacov1.Meta{}
+	if proto.Unmarshal(body, m) != nil {
+		return 0
+	}
+	return m.GetFormat()
+}
+
 // DecodeMeta is the inverse of EncodeMeta.
 func DecodeMeta(body []byte) (Meta, error) {
 	m, r := &jacov1.Meta{}, &decoder{}

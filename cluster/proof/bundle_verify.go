@@ -197,7 +197,13 @@ func (v *bundleVerifier) record(kind bundleKind, body []byte) error {
 	return v.fail("unknown record kind %d", kind)
 }
 
+// ErrNewerFormat is returned for a bundle that a newer version wrote. The bundle is then neither proved nor refuted.
+var ErrNewerFormat = errors.New("the audit log was not verified, because it needs a newer version of jaco")
+
 func (v *bundleVerifier) readMeta(body []byte) error {
+	if format := cluster.MetaFormat(body); format > cluster.FormatNewest {
+		return fmt.Errorf("%w: it has log format %d, and this version reads formats up to %d", ErrNewerFormat, format, cluster.FormatNewest)
+	}
 	meta, err := cluster.DecodeMeta(body)
 	if err != nil {
 		return v.fail("%v", err)

@@ -28,6 +28,8 @@ type Client struct {
 	explain func(error) error // converts a gRPC status to a readable error
 	// OnStatus, if set before the first call, receives every status that the client reads.
 	OnStatus func(*status.Status)
+	// OnVersion, if set before the first call, receives the node's version from every status and position.
+	OnVersion func(string)
 }
 
 // DialSocket returns a client for the local daemon. It connects on the first call.
@@ -141,8 +143,15 @@ func (c *Client) status(ctx context.Context, request *jacov1.StatusRequest, each
 		if c.OnStatus != nil {
 			c.OnStatus(s)
 		}
+		c.reportVersion(s.Cluster.Version)
 		return each(s)
 	})
+}
+
+func (c *Client) reportVersion(version string) {
+	if c.OnVersion != nil {
+		c.OnVersion(version)
+	}
 }
 
 // Refresh makes the node that runs the git sync poll the remote now, and returns the branch's head.

@@ -17,6 +17,8 @@ type Position struct {
 	Rules     signing.Rules `json:"rules"`
 	ClusterID string        `json:"cluster_id"`
 	Branch    string        `json:"branch"`
+	// Version is the node's jacod version. Nodes before 0.8 omit it.
+	Version string `json:"version,omitempty"`
 	// Partial is set if Units has only the deployments that the caller's token covers.
 	Partial bool `json:"partial,omitempty"`
 }
@@ -81,5 +83,6 @@ func (c *Client) Position(ctx context.Context) (*Position, error) {
 	if err := json.Unmarshal(out.GetPositionJson(), &p); err != nil {
 		return nil, fmt.Errorf("decode the node's position: %w", err)
 	}
+	c.reportVersion(p.Version)
 	return &p, nil
 }

@@ -97,6 +97,9 @@ func verifyLog(ctx context.Context, global *cli.Flags, file string, options proo
 	} else {
 		report, err = verifyNode(ctx, global, options)
 	}
+	if errors.Is(err, proof.ErrNewerFormat) {
+		return nil, cli.WithHint(err, "Install the version of jaco that the cluster runs, and verify again.")
+	}
 	if _, failed := errors.AsType[*proof.VerificationError](err); failed {
 		return nil, &cli.ExitCodeError{Code: cli.ExitVerification, Err: fmt.Errorf("verification failed: %w", err)}
 	}
@@ -141,6 +144,9 @@ func verifyNode(ctx context.Context, global *cli.Flags, options proof.BundleOpti
 			options.Anchor = fromNode.Anchor
 		}
 		report, err = verifyStream(ctx, options, client.Export)
+		if errors.Is(err, proof.ErrNewerFormat) {
+			_, _ = client.Position(ctx) // only for the warning that names both versions
+		}
 		return err
 	})
 	return report, err

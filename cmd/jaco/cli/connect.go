@@ -31,6 +31,7 @@ func WithClient(global *Flags, fn func(*rpc.Client) error) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
+	client.OnVersion = global.checkVersion
 	return global.withContextHint(fn(client))
 }
 

@@ -20,11 +20,14 @@ type Flags struct {
 
 	stdin   func() io.Reader
 	Changed func(flag string) bool // reports whether the command line has the global flag
+
+	checkVersion func(nodeVersion string) // see newVersionCheck
 }
 
 // AddTo registers the flags on the root command.
 func (g *Flags) AddTo(root *cobra.Command) {
 	g.stdin, g.Changed = root.InOrStdin, root.PersistentFlags().Changed
+	g.checkVersion = newVersionCheck(root)
 	root.PersistentFlags().StringVar(&g.Socket, "socket", "/run/jaco/jaco.sock", "`path` of the local jacod socket")
 	root.PersistentFlags().StringVar(&g.server, "server", "",
 		"read from the node at `HOST:PORT` (or several, with commas), or from the dashboard at https://DOMAIN (default $JACO_SERVER)")
