@@ -16,8 +16,9 @@ import (
 // OverlayFile is the name of the file with JACO's own settings, next to the compose file.
 const OverlayFile = "jaco.yaml"
 
-// needsUpgrade ends the message about a setting that Options.Legacy refuses.
-const needsUpgrade = "needs a newer version of JACO on every node: finish the upgrade first"
+// needsUpgrade ends the message about a setting that older nodes do not know. Nodes keep the refusal after the
+// upgrade, until the deployment's content changes.
+const needsUpgrade = "needs a newer version of JACO on every node: when the upgrade is complete, change any file of the deployment"
 
 var deploymentName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
 
@@ -220,10 +221,21 @@ func (c *compilation) exists(name string) bool {
 // checkInsideFolder reports whether a path stays inside the deployment's folder, and adds a problem
 // if it does not.
 func (c *compilation) checkInsideFolder(name string, line int, field string, rep *report) bool {
+	return checkLocalPath(name, line, field, rep, "copy the file into it")
+}
+
+// checkEnvInsideFolder is like checkInsideFolder for a file of variables. Teams keep such a file outside of git
+// because it has passwords.
+func (c *compilation) checkEnvInsideFolder(name string, line int, field string, rep *report) bool {
+	return checkLocalPath(name, line, field, rep,
+		"copy it there without its secrets, and set each with `jaco bootstrap secret "+c.prefix+"/app.sops.env NAME`")
+}
+
+func checkLocalPath(name string, line int, field string, rep *report, remedy string) bool {
 	if isLocalPath(name) && !strings.ContainsAny(name, "\\\x00") {
 		return true
 	}
-	rep.addf(line, field, "%s", refused(notPlanned, quoted(name)+" is outside of the deployment's folder; copy the file into it"))
+	rep.addf(line, field, "%s", refused(notPlanned, quoted(name)+" is outside of the deployment's folder; "+remedy))
 	return false
 }
 

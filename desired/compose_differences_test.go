@@ -135,6 +135,10 @@ func TestWarningsAndTheirRemedies(t *testing.T) {
 		"may hold secrets in plaintext (API_KEY, URL)": {
 			[]string{"compose.yaml", service(""), ".env", "API_KEY=abc\nKEYCLOAK_HOST=a\nPASSWORD_FILE=/x\nURL=pg://a:b@c\n"}, []string{".env", "KEYCLOAK_HOST=a"},
 		},
+		"may hold secrets in plaintext (DB_PASSWORD)": {
+			[]string{"compose.yaml", service("    env_file: .env.secrets\n"), ".env.secrets", "DB_PASSWORD=Zq7hK2mw9xPa41\n"},
+			[]string{".env.secrets", "DB_HOST=db"},
+		},
 		"COMPOSE_ENV_FILES is ignored": {[]string{"compose.yaml", service(""), ".env", "COMPOSE_ENV_FILES=a.env"}, []string{".env", ""}},
 		"but docker compose uses \"old\"": {
 			[]string{"compose.yaml", service("    hostname: $COMPOSE_PROJECT_NAME\n"), ".env", "COMPOSE_PROJECT_NAME=old"}, []string{"compose.yaml", service("    hostname: old\n")},

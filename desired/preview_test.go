@@ -98,7 +98,7 @@ func TestPreviewRefusals(t *testing.T) {
 		"":                                {Privileges: []string{PrivilegeEnvSecrets}},
 		"needs the privilege env-secrets": {},
 		"grants it the privilege metrics": {Privileges: []string{PrivilegeEnvSecrets, "metrics"}},
-		"finish the upgrade":              {Privileges: []string{PrivilegeEnvSecrets}, NoPreviews: true},
+		"when the upgrade is complete":    {Privileges: []string{PrivilegeEnvSecrets}, NoPreviews: true},
 	} {
 		if err := d.Gate(options); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("with %+v: got %v, want %q", options, err, want)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"path"
 	"math"
 	"net/netip"
 	"slices"
@@ -172,7 +173,7 @@ func (b *builder) envFile(service string, i int, file types.EnvFile, own, before
 		return nil
 	}
 	file.Path = b.resolvePath(at.line, file.Path)
-	if !b.checkInsideFolder(file.Path, at.line, at.name, b.rep) {
+	if !b.checkEnvInsideFolder(file.Path, at.line, at.name, b.rep) {
 		return nil
 	}
 	values, err := b.readEnv(file.Path, envSource{
@@ -188,6 +189,7 @@ func (b *builder) envFile(service string, i int, file types.EnvFile, own, before
 	if err != nil && (bool(file.Required) || !errors.Is(err, fs.ErrNotExist)) {
 		b.rep.addf(at.line, at.name, "%s: %s", quoted(file.Path), readError(err))
 	}
+	b.noteEnvFile(path.Clean(file.Path), values)
 	return values
 }
 

@@ -52,7 +52,7 @@ func (c *compilation) readListedVariables(files []*value, rep *report) {
 		}
 	}
 	for _, file := range plain {
-		if !c.checkInsideFolder(file.text, file.line, "environment", rep) {
+		if !c.checkEnvInsideFolder(file.text, file.line, "environment", rep) {
 			continue
 		}
 		if err := c.readPlainVariables(file.text); err != nil {
@@ -110,9 +110,29 @@ func (c *compilation) noteVariables() {
 		}
 	}
 	for file, names := range secrets {
-		c.fileReport(file).warnf(0, "", "may hold secrets in plaintext (%s); move them to an encrypted file (docs/deploy/secrets.md#encrypted-variables)",
-			truncate(strings.Join(names, ", "), 2*maxQuoted))
+		c.warnOfPlaintext(file, names, "encrypted-variables")
 	}
+}
+
+// noteEnvFile reports the secrets in a plain env_file, unless noteVariables has reported them.
+func (c *compilation) noteEnvFile(file string, values map[string]string) {
+	var secrets []string
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		value := values[name]
+		isReported := c.variableOrigins[name] != "" && c.variables[name] == value
+		if !isReported && !hasPlaceholder(value) && LooksSecret(name, value) {
+			secrets = append(secrets, name)
+		}
+	}
+	if len(secrets) > 0 {
+		c.warnOfPlaintext(file, secrets, "as-environment-variables")
+	}
+}
+
+// warnOfPlaintext warns of variables in a plain file that look like secrets. It links a section of the manual.
+func (c *compilation) warnOfPlaintext(file string, names []string, section string) {
+	c.fileReport(file).warnf(0, "", "may hold secrets in plaintext (%s); move them to an encrypted file (docs/deploy/secrets.md#%s)",
+		truncate(strings.Join(names, ", "), 2*maxQuoted), section)
 }
 
 // warnOfProjectName warns if the files use ${COMPOSE_PROJECT_NAME}, and Docker Compose would give it another value.

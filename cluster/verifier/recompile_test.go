@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -47,5 +48,23 @@ func TestRestartKeepsOwnRefusal(t *testing.T) {
 	b.restartWith(refusedBy(cluster.FormatNewest))
 	if shop := b.View().Deployments["shop"]; b.image("shop") != "web:1" || shop.Invalid == nil {
 		t.Errorf("shop is %+v", shop)
+	}
+}
+
+// TestSettingUsedBeforeTheUpgrade follows the advice for a revision that came before the last node was upgraded.
+func TestSettingUsedBeforeTheUpgrade(t *testing.T) {
+	const file = "services: {web: {image: 'web:1', x-jaco-healthcheck: {port: 80, path: /, host: shop.test}}}\n"
+	b := newBench(t).withOldRules()
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease7})
+	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/compose.yaml": file}), nil)
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatNewest})
+	b.claim(b.deploy(b.alice, "blog", "web:1"), nil)
+	invalid := b.View().Deployments["shop"].Invalid
+	if invalid == nil || !strings.Contains(invalid.Reason, "when the upgrade is complete, change any file of the deployment") {
+		t.Fatalf("after the upgrade, shop has the refusal %+v", invalid)
+	}
+	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/README.md": "retry"}), nil)
+	if shop := b.View().Deployments["shop"]; shop.Invalid != nil || b.image("shop") != "web:1" {
+		t.Errorf("after a change, shop is %+v", shop)
 	}
 }
