@@ -321,6 +321,9 @@ func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
 		steps, err := patchTrust(ctx, j.tree, j.clusters)
 		exists = err == nil && len(steps) > 0
 	}
+	if j.scope != nil {
+		j.printSecondWriters(out)
+	}
 	if exists {
 		fmt.Fprintf(out, "\nTo get the fix as a patch, run in a clone: %s\n", j.command)
 	}
@@ -348,17 +351,23 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		return err
 	}
 	chosen, err := menu.choose(j.choices)
-	if errors.Is(err, errNoChoice) {
-		menu.print(notes)
-		return cli.WithHint(err, "Run: "+j.command+" --choose NUMBER")
-	}
-	if err != nil {
+	needsChoice := errors.Is(err, errNoChoice)
+	if err != nil && !needsChoice {
 		return err
 	}
 	// The privileges come first, so that no value from a node can lead to a grant.
 	steps, err := patchTrust(ctx, j.tree, j.clusters)
 	if err != nil {
 		return err
+	}
+	if needsChoice {
+		menu.print(notes)
+		retry := "Run: " + j.command + " --choose NUMBER"
+		if len(steps) == 0 || len(j.choices) > 0 {
+			return cli.WithHint(errNoChoice, retry)
+		}
+		chosen = nil
+		steps = append(steps, "This patch edits only trust.yaml, because a problem above needs your choice. Apply it first.", retry)
 	}
 	if j.node != nil {
 		more, err := j.patchPolicy(ctx)

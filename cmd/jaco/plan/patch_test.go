@@ -162,6 +162,23 @@ func TestPatchGivesStagingItsOwnVolume(t *testing.T) {
 	}
 }
 
+// TestPatchGrantsPrivilegesBesideAConflict adds the stacks of two hosts, which both back up /srv.
+func TestPatchGrantsPrivilegesBesideAConflict(t *testing.T) {
+	m := clitest.NewTeam(t, clitest.TeamRules(1))
+	const backup = `volumes: ["/srv:/userdata/srv"]`
+	for name, setting := range map[string]string{"clock": "cap_add: [SYS_TIME]", "backup-a": backup, "backup-b": backup} {
+		m.Sh("cd deployments && mkdir " + name + ` && echo 'services: {tool: {image: "tool:1", ` + setting + "}}' > " + name + "/compose.yaml")
+	}
+	wantParts(t, m.Run("", "status plan --offline"), "needs the privilege cap:SYS_TIME", "Conflict: backup-b: ")
+	patch, notes := m.ApplyPatch("status plan --offline --patch")
+	wantParts(t, patch, "cap:SYS_TIME", "backup-a", "!backup-b")
+	wantParts(t, notes, "  1. ", "Run: jaco status plan --offline --patch --choose NUMBER")
+	m.As("root").RunPrinted(notes, "git add trust.yaml")
+	m.WantNoPatch("status plan --offline --patch", "choose a remedy")
+	m.ApplyPatch("status plan --offline --patch --choose 1")
+	wantCleanPlan(m)
+}
+
 func TestPatchGrantsMissingPrivileges(t *testing.T) {
 	for name, l := range patchLayouts {
 		t.Run(name, func(t *testing.T) {

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"fmt"
+	"io"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
@@ -25,6 +27,20 @@ func (j *patchJob) addSecondWriters() error {
 		p.addSecondWriters(drafts)
 	}
 	return nil
+}
+
+// printSecondWriters prints the conflicts that addSecondWriters has found. The plan itself shows only their missing privileges.
+func (j *patchJob) printSecondWriters(out io.Writer) {
+	var conflicts []string
+	for _, p := range j.clusters {
+		for _, wait := range p.waits {
+			if isNewWriter(wait, p) && !slices.Contains(conflicts, wait.Problem) {
+				conflicts = append(conflicts, wait.Problem)
+				fmt.Fprintln(out)
+				printWrapped(out, "Conflict: ", signing.QualifiedName(signing.SplitUnitName(p.environments, wait.Deployment))+": "+wait.Problem)
+			}
+		}
+	}
 }
 
 func (p *patchProblems) addSecondWriters(drafts map[string]fleet.Draft) {
