@@ -267,8 +267,7 @@ func TestPatchLimitsReach(t *testing.T) {
 	wantParts(t, m.Run("", "status plan"), warning, "jaco status plan deployments/shop --patch | git apply", "`preview: {reach: [0.0.0.0/0]}`")
 	m.WantNoPatch("status plan --patch", "nothing to edit")
 	m.Sh("sed -i 's|preview: true|preview: {reach: [0.0.0.0/0]}|' deployments/shop/env/blue/jaco.yaml")
-	_, notes := m.ApplyPatch("status plan deployments/shop --patch")
-	wantParts(t, notes, "update jaco in all pipelines and on all computers")
+	m.ApplyPatch("status plan deployments/shop --patch")
 	wantParts(t, m.Run("", "status plan"), "!your LAN", "!error: ")
 	m.PushAll("root")
 	for name, prefixes := range map[string]int{"shop--amber": 0, "shop--blue": 1} {

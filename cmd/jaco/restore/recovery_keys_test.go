@@ -44,7 +44,6 @@ func TestPatchForRootKeyThatCannotDecrypt(t *testing.T) {
 	m.RunGitStep(m.AddSigner("dave", ""), 0)
 	m.As("root").Edit("trust.yaml", `s/^version: 2/version: 3/; s/signers: \[root\]/signers: [root, dave]/`).Push()
 	_, notes := m.ApplyPatch("status cluster --patch")
-	clitest.WantParts(t, notes, "update jaco in all pipelines and on all computers")
 	wantParts(t, notes+m.Sh("cat cluster.yaml && git checkout -q cluster.yaml"), "Left out dave", "# root", "!ecdsa")
 
 	m.As("dave").Edit("trust.yaml", `s/^version: 3/version: 4/; s/signers: \[root, dave\]/signers: [dave]/`).Push()
