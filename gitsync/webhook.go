@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
+	"strings"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -18,13 +20,17 @@ const (
 	webhookSkew = 5 * time.Minute
 )
 
-// webhook handles push notifications from git hosts.
-type webhook struct {
+// Webhook handles push notifications from git hosts.
+type Webhook struct {
+	// Logger receives the refused deliveries. Set it before the first request. The default discards them.
+	Logger *slog.Logger
+
 	secrets func(context.Context) ([]WebhookSecret, error)
 	poke    func()
 	now     func() time.Time
 	limiter *rate.Limiter // uses the monotonic clock, not the field now
 	seen    *replayCache
+	logRate rate.Sometimes // anyone can cause a refusal
 }
 
 // NewWebhook returns a handler for push notifications from a git host. A request must be a POST
@@ -36,15 +42,17 @@ type webhook struct {
 //
 // To keep floods cheap, the rate limit applies before the body is read, and the body is hashed
 // without being buffered. Polling detects any pushes that are missed.
-func NewWebhook(secrets func(context.Context) ([]WebhookSecret, error), poke func(), now func() time.Time) http.Handler {
-	return &webhook{
+func NewWebhook(secrets func(context.Context) ([]WebhookSecret, error), poke func(), now func() time.Time) *Webhook {
+	return &Webhook{
 		secrets: secrets, poke: poke, now: now,
 		limiter: rate.NewLimiter(webhookRate, webhookBurst), seen: newReplayCache(replayCacheSize),
+		Logger:  slog.New(slog.DiscardHandler),
+		logRate: rate.Sometimes{Interval: time.Minute},
 	}
 }
 
 // ServeHTTP implements http.Handler.
-func (w *webhook) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
+func (w *Webhook) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	const tooLarge = "the body is larger than 1 MiB"
 	switch {
 	case r.Method != http.MethodPost:
@@ -82,13 +90,22 @@ func (w *webhook) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	found, late := d.authenticate(w.now())
 	switch {
 	case len(found) == 0 && late:
-		http.Error(rw, "the signature is valid, but webhook-timestamp is more than 5 minutes off this node's clock", http.StatusUnauthorized)
+		w.refuse(rw, "the signature is valid, but webhook-timestamp is more than 5 minutes off this node's clock")
+	case len(found) == 0 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/x-www-form-urlencoded"):
+		// Gitea signs the form's payload field instead of the body.
+		w.refuse(rw, "missing or wrong signature: set the webhook's content type to application/json, and check its secret")
 	case len(found) == 0:
-		http.Error(rw, "missing or wrong signature", http.StatusUnauthorized)
+		w.refuse(rw, "missing or wrong signature")
 	case !w.seen.add(found):
 		rw.WriteHeader(http.StatusOK)
 	default:
 		w.poke()
 		rw.WriteHeader(http.StatusAccepted)
 	}
+}
+
+// refuse responds to a delivery that failed authentication. It logs at most one refusal per minute.
+func (w *Webhook) refuse(rw http.ResponseWriter, reason string) {
+	w.logRate.Do(func() { w.Logger.Warn("refused a webhook delivery", "reason", reason) })
+	http.Error(rw, reason, http.StatusUnauthorized)
 }

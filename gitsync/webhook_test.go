@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -49,6 +50,7 @@ func signStandard(t testing.TB, secret, id, timestamp, body string) string {
 
 // hook is a handler under test.
 type hook struct {
+	log bytes.Buffer
 	http.Handler
 	pokes int
 	now   time.Time
@@ -62,7 +64,9 @@ func newHook(t testing.TB, secrets string) *hook {
 		t.Fatal(err)
 	}
 	h := &hook{now: webhookNow}
-	h.Handler = NewWebhook(func(context.Context) ([]WebhookSecret, error) { return list, nil }, func() { h.pokes++ }, func() time.Time { return h.now })
+	handler := NewWebhook(func(context.Context) ([]WebhookSecret, error) { return list, nil }, func() { h.pokes++ }, func() time.Time { return h.now })
+	handler.Logger = slog.New(slog.NewTextHandler(&h.log, nil))
+	h.Handler = handler
 	return h
 }
 
@@ -77,6 +81,24 @@ func (h *hook) post(method, headers string, body io.Reader) *httptest.ResponseRe
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	return w
+}
+
+// TestWebhookWithAForm sends Gitea's form content type, whose signature covers only the payload field.
+func TestWebhookWithAForm(t *testing.T) {
+	h := newHook(t, "s")
+	signature := "\nX-Gitea-Signature: " + sum("s", "{}")
+	for range 2 {
+		w := h.post("POST", "Content-Type: application/x-www-form-urlencoded"+signature, strings.NewReader("payload=%7B%7D"))
+		if w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), "content type to application/json") {
+			t.Errorf("status %d: %s", w.Code, w.Body)
+		}
+	}
+	if strings.Count(h.log.String(), "content type to application/json") != 1 {
+		t.Errorf("want one refusal in the log:\n%s", &h.log)
+	}
+	if w := h.post("POST", "Content-Type: application/json"+signature, strings.NewReader("{}")); w.Code != http.StatusAccepted {
+		t.Errorf("status %d: %s", w.Code, w.Body)
+	}
 }
 
 func TestWebhook(t *testing.T) {

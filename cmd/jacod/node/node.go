@@ -349,7 +349,7 @@ func (d *Node) newWebhook() (http.Handler, error) {
 			m.repo.Poke()
 		}
 	}
-	return gitsync.NewWebhook(func(ctx context.Context) ([]gitsync.WebhookSecret, error) {
+	webhook := gitsync.NewWebhook(func(ctx context.Context) ([]gitsync.WebhookSecret, error) {
 		shared, err := d.clusterWebhookSecrets(ctx)
 		if err != nil {
 			d.logger.Warn("cannot read ingress.webhook_secret of cluster.yaml", "error", err)
@@ -358,7 +358,9 @@ func (d *Node) newWebhook() (http.Handler, error) {
 			}
 		}
 		return slices.Concat(secrets, shared), nil
-	}, poke, d.clock), nil
+	}, poke, d.clock)
+	webhook.Logger = d.logger
+	return webhook, nil
 }
 
 // clusterWebhookSecrets returns the secrets in ingress.webhook_secret of cluster.yaml, if any.
