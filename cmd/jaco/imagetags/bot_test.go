@@ -1,10 +1,12 @@
 package imagetags_test
 
 import (
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jaco/imagetags"
 	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
@@ -121,4 +123,18 @@ func TestPlanWarnsIfABotCanSetOtherVariables(t *testing.T) {
 	wantParts(t, warnings(), warning)
 	m.Sh("git checkout deployments/shop/compose.yaml")
 	wantParts(t, warnings(), "!env file")
+}
+
+func TestSigningKeyVariableWithAPath(t *testing.T) {
+	m := clitest.NewPipelineTeam(t, 1)
+	t.Setenv(imagetags.EnvSigningKey, m.Keys["bot"].Private)
+	line := "bootstrap images --repo " + m.Origin + " " + m.Build("shop@staging/TAG", "7")
+	out := m.Run("", line)
+	wantParts(t, out, "not a path or base64", "!"+m.Keys["bot"].Private)
+	_, flag, _ := strings.Cut(out, "add: ")
+	before := m.Tip()
+	wantParts(t, m.Run("", line+" "+strings.ReplaceAll(os.ExpandEnv(flag), `"`, "")), "!error: ")
+	if m.Tip() == before {
+		t.Error("the bot pushed nothing")
+	}
 }

@@ -85,6 +85,9 @@ func (f *imagesFlags) readAuthor() (images.Author, error) {
 		key, err = os.ReadFile(f.signingKey)
 	} else if len(key) == 0 { // a dry run
 		return author, nil
+	} else if !strings.Contains(string(key), "-----BEGIN ") {
+		return author, cli.WithHint(fmt.Errorf("%s must hold the private key's own text, which starts with -----BEGIN, and not a path or base64", origin),
+			`If it holds a path, as GitLab's variables of type File do, add: --signing-key "$`+EnvSigningKey+`"`)
 	}
 	if err == nil {
 		err = author.SetKey(key)
