@@ -42,9 +42,22 @@ func ComputeOffline(ctx context.Context, in Input) (*Plan, error) {
 		if err != nil {
 			return nil, err
 		}
+		if len(in.Environments) == 0 {
+			explainAssumedCluster(plan, in.Trust, environments)
+		}
 		plans = append(plans, plan)
 	}
 	return mergePlans(plans), nil
+}
+
+// explainAssumedCluster warns if a preview was refused in an environment for which the plan has assumed a separate cluster.
+func explainAssumedCluster(plan *Plan, trust *signing.Trust, environments []string) {
+	refusesPreview := slices.ContainsFunc(plan.Refused, func(r Refusal) bool { return r.Field == "preview" })
+	if !refusesPreview || len(environments) != 1 || environments[0] == trust.Environments[0] {
+		return
+	}
+	plan.Warnf(status.CodePlanIncomplete, "this plan assumes a separate cluster for %s, because `clusters` in trust.yaml does not place it beside another environment\n"+
+		"To plan one cluster for both, add: --environment %s --environment %[1]s", environments[0], trust.Environments[0])
 }
 
 // assumedClusters returns the environments of each cluster that an offline dry run covers.
