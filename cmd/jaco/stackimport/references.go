@@ -96,7 +96,7 @@ func (d *deployment) reportReferences(service string, old, kept map[hostName]boo
 		field := words[word]
 		isContainer := slices.ContainsFunc(containers, func(name string) bool { return strings.EqualFold(name, word) })
 		runsDocker := slices.ContainsFunc(r.texts[field], func(text string) bool { return strings.Contains(text, "docker ") })
-		isLost := resolves(old, word) && !resolves(kept, word)
+		isLost := resolves(old, word) && !resolves(kept, word) && !isCaptionLabel(field)
 		isOnlyWord := strings.HasPrefix(field, "label ") && !strings.Contains(strings.Join(r.texts[field], " "), ":")
 		switch {
 		case isOnlyWord && slices.Contains(d.replaced, service): // such as the heading in a dashboard
@@ -108,6 +108,11 @@ func (d *deployment) reportReferences(service string, old, kept map[hostName]boo
 			d.lossf("%s uses Docker and has the name %s in %s, but JACO generates its containers' names; find the container by its labels", r.description, word, field)
 		}
 	}
+}
+
+// isCaptionLabel reports whether a field is a label that a dashboard only displays, such as homepage.name.
+func isCaptionLabel(field string) bool {
+	return strings.HasPrefix(field, "label ") && slices.Contains([]string{".name", ".title", ".group", ".description", ".icon"}, path.Ext(field))
 }
 
 // oldNames returns the names under which Docker resolves a service of a Compose project.

@@ -176,6 +176,14 @@ func TestOnlyLostNamesAreReported(t *testing.T) {
 	}, nil).wantLosses("has the name db.edge in variable C", "service backup of stack backup uses Docker and has the name postgres")
 }
 
+func TestDashboardTitleIsNoHostName(t *testing.T) {
+	importStackSet(t, map[string]string{
+		"db/compose.yaml":  "services: {db: {image: db, hostname: store}}" + onEdge,
+		"app/compose.yaml": "services: {app: {image: app, labels: {homepage.name: Db.Edge}}}" + onEdge,
+		"job/compose.yaml": "services: {job: {image: job, labels: {backup.host: db.edge}}}" + onEdge,
+	}, nil).wantLosses("has the name db.edge in label backup.host")
+}
+
 func TestKeptProxyReachesTheDefaultBridge(t *testing.T) {
 	files := map[string]string{"site/compose.yaml": "services: {site: {image: site, network_mode: bridge}}"}
 	for image, want := range map[string]string{"traefik:v3": "bridge", "other": "default"} {
