@@ -296,12 +296,23 @@ func (rb *rebalancer) anyPressure() bool {
 	return false
 }
 
-// pressureMove returns a move that relieves a node under pressure, or nil. It chooses the replica
-// that reserves the most of the scarce resource.
+// pressureMove returns a move that relieves a node under pressure, or nil. It moves a preview if it can.
 func (rb *rebalancer) pressureMove() *relocation {
+	if move := rb.largestPressureMove(true); move != nil {
+		return move
+	}
+	return rb.largestPressureMove(false)
+}
+
+// largestPressureMove chooses the replica that reserves the most of the scarce resource, either among the previews or
+// among the other services.
+func (rb *rebalancer) largestPressureMove(previews bool) *relocation {
 	var best *relocation
 	most := int64(-1)
 	for _, s := range rb.services.all {
+		if isPreview(s) != previews {
+			continue
+		}
 		if !rb.canRebalance(s) || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return rb.nodes.named(r.Node).pressure.Short != "" }) {
 			continue
 		}

@@ -208,6 +208,22 @@ func TestPressureMove(t *testing.T) {
 	}
 }
 
+func TestPressureMovesAPreviewFirst(t *testing.T) {
+	m := newLatestSim(t, "n1")
+	m.accept("shop", svc("web", "v1", 1, noCheck, memory(gib)))
+	m.accept("shop--pr1", svc("web", "v1", 1, noCheck))
+	m.view.Deployments["shop--pr1"].Desired.Preview = &desired.Preview{ID: "1-1"}
+	m.settled(t)
+	m.join("n2")
+	m.pressure = map[string]liveness.Pressure{"n1": {Short: liveness.ShortOfMemory}, "n2": {Calm: true}}
+	m.rebalanced(t)
+	production := m.get(t, "shop", "web", 1).Node
+	preview := m.get(t, "shop--pr1", "web", 1).Node
+	if production != "n1" || preview != "n2" {
+		t.Errorf("production runs on %s, and the preview on %s\n%s", production, preview, tail(m.log.String()))
+	}
+}
+
 // drawPressure makes a node short of a resource, calm, or neither.
 func (w *world) drawPressure(t *rapid.T) {
 	if w.pressure == nil {
