@@ -35,7 +35,7 @@ const (
 func (i Ignored) describe() string {
 	switch i {
 	case IgnoredUnsigned:
-		return "unsigned, or signed by a forge or by a key that trust.yaml does not accept"
+		return "unsigned, or signed by a forge, by a key that trust.yaml does not accept, or in an unsupported format"
 	case IgnoredNoTarget:
 		return "no Deploy-Target trailer for this branch"
 	case IgnoredMoved:
