@@ -3,6 +3,8 @@
 # Create the tokens as masked variables, and the keys as variables of type File. Protect only RELEASE_KEY.
 workflow:
   rules:
+    - if: $CI_MERGE_REQUEST_PROJECT_ID && $CI_MERGE_REQUEST_PROJECT_ID != $CI_PROJECT_ID # a fork's own pipeline has no keys
+      when: never
     - if: $CI_MERGE_REQUEST_IID && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID # not for forks
     - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
 stages: [build, deploy]
