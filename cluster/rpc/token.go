@@ -236,8 +236,12 @@ func CheckToken(stored *cluster.Token, id string, secret Secret, kind cluster.To
 
 // RevokedError returns the error for a client that presents a revoked token.
 func RevokedError(stored *cluster.Token) error {
+	advice := newTokenAdvice(stored.Kind)
+	if stored.Owner != "" { // the owner may have lost access on purpose
+		advice = "if you should still have access, ask a root signer to check your entry in trust.yaml, and to " + advice
+	}
 	return advisedError{fmt.Errorf("%w: %s token %s (%s): %s; %s", cluster.ErrTokenRevoked,
-		stored.Kind, stored.DisplayName(), stored.ID, stored.RevokeReason, newTokenAdvice(stored.Kind))}
+		stored.Kind, stored.DisplayName(), stored.ID, stored.RevokeReason, advice)}
 }
 
 // CheckOffer verifies a join token by its ID, before the joining node sends the secret. Errors wrap

@@ -277,3 +277,14 @@ func TestCheckOffer(t *testing.T) {
 		}
 	}
 }
+
+func TestRevokedTokenOfARemovedSigner(t *testing.T) {
+	token := &cluster.Token{Kind: cluster.TokenRead, Owner: "bob", RevokeReason: "its owner bob was removed from trust.yaml"}
+	if text := RevokedError(token).Error(); !strings.Contains(text, "ask a root signer") || !strings.Contains(text, "jaco bootstrap token") {
+		t.Errorf("a token with an owner: %s", text)
+	}
+	token.Owner = ""
+	if text := RevokedError(token).Error(); strings.Contains(text, "root signer") {
+		t.Errorf("a token without an owner: %s", text)
+	}
+}

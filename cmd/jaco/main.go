@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -49,6 +50,10 @@ func run(ctx context.Context, args []string) int {
 	}
 	if !errors.Is(err, cli.ErrAlreadyPrinted) {
 		printError(root.ErrOrStderr(), err)
+	}
+	if notLocal, ok := errors.AsType[*cli.NotLocalError](err); ok {
+		cmd, _, _ := root.Find(args) // it has just run
+		fmt.Fprintf(root.ErrOrStderr(), "To act on a node, run:\n  %s\n", notLocal.SSHCommand(args, cmd.Name() == "token"))
 	}
 	if errors.Is(err, cluster.ErrTokenRevoked) {
 		return cli.ExitRevoked

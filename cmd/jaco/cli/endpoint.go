@@ -81,8 +81,7 @@ func (g *Flags) RequireLocal() error {
 	case g.server != "":
 		return WithHint(Usagef("this command does not support --server"), "Run it on the node itself.")
 	}
-	return WithHint(Usagef("this command acts only on the local node, but %s selects a remote server", selected.origin),
-		"Run it on the node itself. To act on this machine, use `--context local`.")
+	return &ExitCodeError{Code: ExitUsage, Err: &NotLocalError{selected}}
 }
 
 // IsLocal reports whether commands use the local socket.

@@ -81,7 +81,7 @@ func TestMissingSocketExplainsRemoteAccess(t *testing.T) {
 		want         string
 	}{
 		{"linux", present, false, "<nil>"},
-		{"linux", present + ".missing", false, "systemctl status jacod).\nTo read from a cluster, set JACO_SERVER"},
+		{"linux", present + ".missing", false, "the socket does not exist\nTo read from a cluster, set JACO_SERVER"},
 		{"darwin", present + ".missing", false, "only on Linux\nTo read from a cluster, set JACO_SERVER"},
 		{"windows", present + ".missing", false, "only on Linux\nTo read from a cluster, set JACO_SERVER"},
 		{"darwin", present, true, "<nil>"},
