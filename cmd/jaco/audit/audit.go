@@ -38,7 +38,11 @@ func Command(global *cli.Flags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit",
 		Short: "Review changes, and list and verify the audit log",
-		Args:  cli.UsageArgs(cobra.NoArgs),
+		Example: `  jaco audit --deployment shop --since 24h
+  jaco audit review shop --sign
+  jaco audit review shop --rollback --hold --sign
+  jaco audit verify`,
+		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return listAudit(cmd, global, &flags)
 		},

@@ -47,32 +47,43 @@ type initFlags struct {
 func Command(global *cli.Flags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bootstrap",
-		Short: "Create, join or recover a cluster, and manage its credentials",
+		Short: "Set up a cluster, and manage its secrets, signers and environments",
 		Args:  cli.UsageArgs(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(
-		newInit(global),
-		newToken(global),
-		newJoin(global),
-		newRepo(global),
-		newReanchor(global),
-		newRecover(global),
-		restore.Command(global),
-		restore.BackupCommand(global),
-		newCheck(global),
-		imagetags.Command(global),
-	)
-	cmd.AddCommand(
+	addGroup(cmd, "On your computer, most of them in a clone of the repository:",
 		cli.ContextCommand(global),
-		adopt.ImportCommand(global),
-		adopt.ExportCommand(global),
-		adopt.ProbeCommand(global),
 		environment.Command(global),
+		imagetags.Command(global),
 		secret.Command(global),
 		signer.Command(global),
 	)
+	addGroup(cmd, "On a node:",
+		newCheck(global),
+		newInit(global),
+		newJoin(global),
+		newToken(global),
+		newRepo(global),
+		newReanchor(global),
+		newRecover(global),
+		restore.BackupCommand(global),
+	)
+	addGroup(cmd, "On your computer or on a node, as each command's help describes:",
+		adopt.ImportCommand(global),
+		adopt.ExportCommand(global),
+		adopt.ProbeCommand(global),
+		restore.Command(global),
+	)
 	return cmd
+}
+
+// addGroup adds commands that the parent's help lists under one title.
+func addGroup(parent *cobra.Command, title string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, command := range commands {
+		command.GroupID = title
+		parent.AddCommand(command)
+	}
 }
 
 func newInit(global *cli.Flags) *cobra.Command {

@@ -8,7 +8,9 @@ import (
 // commonTasks lists the tasks that "jaco --help" shows, for a deployment named shop.
 var commonTasks = []struct{ task, command string }{
 	{"Preview a change", "jaco status plan"},
+	{"Deploy", "git commit -S -a && git push"},
 	{"Follow a deploy", "jaco status shop --wait"},
+	{"Set a secret", "jaco bootstrap secret deployments/shop/key.sops.txt"},
 	{"Read the logs", "jaco status logs shop"},
 	{"Approve a change", "jaco audit review shop --sign"},
 	{"Roll back", "jaco audit review shop --rollback --hold --sign"},

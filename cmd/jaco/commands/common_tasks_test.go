@@ -12,6 +12,9 @@ func TestCommonTasksAreValidCommands(t *testing.T) {
 		if !strings.Contains(root.Long, task.command) {
 			t.Errorf("the help does not show %s", task.command)
 		}
+		if strings.HasPrefix(line, "git ") {
+			continue
+		}
 		cmd, rest, err := root.Find(strings.Fields(line)[1:])
 		if err == nil {
 			err = cmd.ParseFlags(rest)

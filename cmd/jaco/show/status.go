@@ -58,9 +58,7 @@ func Command(global *cli.Flags) *cobra.Command {
 		Short: "Show the sync state and health of deployments",
 		Long: `Show the sync state and health of all deployments, or the replicas of one
 deployment or service. REVISION is the commit that runs, and TARGET is the commit
-that should run. Add -o wide for whole reasons and ignored compose fields.
-
-` + WaitHelp,
+that should run. Add -o wide for whole reasons and ignored compose fields.`,
 		Example: "  jaco status\n  jaco status shop/api\n  jaco status --wait --revision $SHA\n  jaco status shop --patch | git apply",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -71,6 +69,8 @@ that should run. Add -o wide for whole reasons and ignored compose fields.
 			return runStatusCommand(cmd, global, target, flags)
 		},
 	}
+	// The details of --wait follow the flags. Subcommands inherit the template.
+	cmd.SetUsageTemplate(cmd.UsageTemplate() + `{{if eq .Name "status"}}` + "\n" + WaitHelp + "\n{{end}}")
 	flags.addTo(cmd)
 	cmd.PersistentFlags().StringVarP(&flags.output, "output", "o", "table", "output `format`: table, wide, json or yaml")
 	cmd.AddCommand(
