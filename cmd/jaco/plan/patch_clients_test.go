@@ -17,3 +17,13 @@ func TestReachPatchAsksToUpdateClients(t *testing.T) {
 	wantParts(t, patch, "reach")
 	wantParts(t, notes, updateClients)
 }
+
+func TestRecoveryKeysPatchAsksToUpdateClients(t *testing.T) {
+	m := clitest.NewTeam(t, clitest.TeamRules(1))
+	m.Serve()
+	m.Sh(`echo "backup: {targets: {nas: {path: /nas}}, cluster: {schedule: '0 * * * *'}}" > cluster.yaml`)
+	m.PushAll("root")
+	patch, notes := m.ApplyPatch("status cluster --patch")
+	wantParts(t, patch, "recovery_keys")
+	wantParts(t, notes, updateClients)
+}
