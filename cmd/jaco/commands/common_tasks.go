@@ -9,9 +9,11 @@ import (
 var commonTasks = []struct{ task, command string }{
 	{"Preview a change", "jaco status plan"},
 	{"Deploy", "git commit -S -a && git push"},
+	{"Review, sign and push edits", "jaco audit review . --sign"},
 	{"Follow a deploy", "jaco status shop --wait"},
-	{"Set a secret", "jaco bootstrap secret deployments/shop/key.sops.txt"},
+	{"Set a secret", "jaco bootstrap secret deployments/shop/key.sops.txt --sign"},
 	{"Read the logs", "jaco status logs shop"},
+	{"Approve what waits for you", "jaco audit review --sign"},
 	{"Approve a change", "jaco audit review shop --sign"},
 	{"Roll back", "jaco audit review shop --rollback --hold --sign"},
 	{"Fix a held or refused change", "jaco status shop --patch | git apply"},
