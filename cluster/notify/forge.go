@@ -87,6 +87,9 @@ func (s *forgeSender) request(m message, token string) (request, error) {
 	if s.config.Link != "" {
 		fields["target_url"] = s.config.Link
 	}
+	if s.config.Forge == desired.GitLab {
+		fields["ref"] = m.info.branch // otherwise GitLab may pick the pipeline of another branch
+	}
 	body, err := encode(fields)
 	c := request{
 		address:  s.config.API + "/repos/" + s.config.Repository + "/statuses/" + m.status.revision,
@@ -96,10 +99,9 @@ func (s *forgeSender) request(m message, token string) (request, error) {
 	case desired.GitLab:
 		c.address = s.config.API + "/projects/" + url.PathEscape(s.config.Repository) + "/statuses/" + m.status.revision
 		c.header.Set("Private-Token", token)
-	case desired.GitHub:
+	case desired.GitHub: // without X-Github-Api-Version, because GitHub retires each version
 		c.header.Set("Authorization", "Bearer "+token)
 		c.header.Set("Accept", "application/vnd.github+json")
-		c.header.Set("X-Github-Api-Version", "2022-11-28")
 	default: // Gitea and Forgejo
 		c.header.Set("Authorization", "token "+token)
 	}

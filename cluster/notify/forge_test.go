@@ -164,7 +164,7 @@ func TestForges(t *testing.T) {
 		failure string
 	}{
 		{desired.GitHub, "https://api.github.com", "https://api.github.com/repos/acme/fleet/statuses/" + revisionA,
-			map[string]string{"Authorization": "Bearer S3CRET-token", "Accept": "application/vnd.github+json"}, "failure"},
+			map[string]string{"Authorization": "Bearer S3CRET-token", "Accept": "application/vnd.github+json", "X-Github-Api-Version": ""}, "failure"},
 		{desired.GitLab, "https://gitlab.com/api/v4", "https://gitlab.com/api/v4/projects/acme%2Ffleet/statuses/" + revisionA,
 			map[string]string{"Private-Token": "S3CRET-token"}, "failed"},
 		{desired.Gitea, "https://git.example.com/api/v1", "https://git.example.com/api/v1/repos/acme/fleet/statuses/" + revisionA,
@@ -196,7 +196,11 @@ func TestForges(t *testing.T) {
 				t.Errorf("%s: description %q", test.kind, description)
 			}
 			delete(fields, "description")
-			if diff := cmp.Diff(map[string]any{"state": test.failure, "context": "jaco/prod/shop", "target_url": "https://status.example.com"}, fields); diff != "" {
+			want := map[string]any{"state": test.failure, "context": "jaco/prod/shop", "target_url": "https://status.example.com"}
+			if test.kind == desired.GitLab {
+				want["ref"] = "main"
+			}
+			if diff := cmp.Diff(want, fields); diff != "" {
 				t.Errorf("%s: fields (-want +got):\n%s", test.kind, diff)
 			}
 		})

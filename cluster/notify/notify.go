@@ -216,7 +216,7 @@ func (n *Notifier) start(ctx context.Context, snapshot *cluster.Snapshot, r *act
 	r.scanned, r.wake = r.tracker.sent.lastDriftEntry(), make(chan struct{}, 1)
 	r.record, r.now, r.logger = n.config.Record, n.config.Now, n.config.Logger
 	if meta := snapshot.Meta(); meta != nil {
-		r.info = clusterInfo{id: meta.ID, name: meta.Name}
+		r.info = clusterInfo{id: meta.ID, name: meta.Name, branch: meta.Repo.Branch}
 	}
 	ctx, r.stop = context.WithCancel(ctx)
 	working.Go(func() { r.run(ctx) })

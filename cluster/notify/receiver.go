@@ -51,6 +51,7 @@ type message struct {
 // clusterInfo identifies the cluster in messages.
 type clusterInfo struct {
 	id, name     string
+	branch       string
 	environments []string
 }
 
