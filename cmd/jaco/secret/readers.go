@@ -122,7 +122,7 @@ func (l *readerList) environmentsOf(root string, named []string) ([]string, erro
 		return slices.Compact(slices.Sorted(slices.Values(named))), nil
 	case hasEnvironments:
 		return nil, cli.WithHint(cli.Usagef("%s is shared by %s", l.at.Path, cli.DescribeEnvironments(present)),
-			"Put the secret in env/NAME/, or name each environment that may read it with --environment.\n"+
+			"Put the secret in env/NAME/, or in env/"+secretfile.AllPreviews+"/ for all previews, or name each environment that may read it with --environment.\n"+
 				"If only "+present[0]+" needs it, add: --environment "+present[0])
 	}
 	return []string{""}, nil

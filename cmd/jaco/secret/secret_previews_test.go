@@ -25,6 +25,7 @@ func TestSecretForAllPreviews(t *testing.T) {
 		return rig.Must[map[string]string](t)(clitest.OpenAs(t, "shop--"+environment, file).Variables())
 	}
 
+	wantParts(t, m.Run("x", "bootstrap secret deployments/shop/a.sops.txt"), "is shared by", "env/@previews/")
 	out := m.SetSecret("typed", previewsFolder+"app.sops.env KEY")
 	if !strings.HasPrefix(out, "Wrote app.sops.env for shop@a, shop@b. Readers") || strings.Count(out, "Wrote") != 1 {
 		t.Errorf("the report is:\n%s", out)
