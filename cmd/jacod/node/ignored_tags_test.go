@@ -110,6 +110,7 @@ func TestStatusNamesIgnoredApproval(t *testing.T) {
 			wantIgnored(t, st.Deployments[0].IgnoredTags, "approve/all/pr (shop, "+test.want+")")
 
 			f.tag("alice", "approve/shop/again", f.git("rev-parse", "HEAD"), "Approve")
+			f.push() // a poll during one push could see the next commit before the tag
 			f.commit("hub", files{shopFile: webCompose("web:next")})
 			wantIgnored(t, f.push().Deployments[0].IgnoredTags)
 		})
