@@ -30,12 +30,16 @@ func onOrigin(m *clitest.Team, file string) string {
 	return m.Sh("git -C " + m.Origin + " show main:" + file)
 }
 
-// pushElsewhere runs a script in another clone, and pushes its changes as a signer.
+// pushScript returns a command that runs a script in another clone, and pushes its changes as a signer.
+func pushScript(m *clitest.Team, signer, script string) string {
+	dir := m.T.TempDir()
+	return "git clone -q -b main " + m.Origin + " " + dir + " && cd " + dir + " && " + script + " && git add -A && " +
+		"git -c gpg.format=ssh -c user.signingkey=" + m.Keys[signer].Private + " commit -q -S -m Elsewhere && git push -q"
+}
+
 func pushElsewhere(m *clitest.Team, signer, script string) {
 	m.T.Helper()
-	dir := m.T.TempDir()
-	m.Sh("git clone -q -b main " + m.Origin + " " + dir + " && cd " + dir + " && " + script + " && git add -A && " +
-		"git -c gpg.format=ssh -c user.signingkey=" + m.Keys[signer].Private + " commit -q -S -m Elsewhere && git push -q")
+	m.Sh(pushScript(m, signer, script))
 }
 
 // protectMain makes origin refuse a direct push to main.
