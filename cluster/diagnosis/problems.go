@@ -49,12 +49,12 @@ func changeProblem(in Input, sync *status.Sync, d *status.Deployment) *status.Pr
 	case status.AxisAwaitingApproval:
 		if p := sync.PendingOf(d.Name); p != nil {
 			return &status.Problem{Summary: fmt.Sprintf("commit %.12s is waiting for approval", p.Revision),
-				Details: []string{p.Reason}, Steps: approvalSteps(p)}
+				Details: []string{p.Reason}, Steps: approvalSteps(p.NextStep(), p.Withdrawal)}
 		}
 	case status.AxisPolicyOutdated, status.AxisSuspect:
 		p := status.PlainProblem(in.View.Deployments[d.Name].Outdated.Reason)
 		if i := slices.IndexFunc(sync.Outdated, func(o status.Outdated) bool { return o.Deployment == d.Name }); i >= 0 {
-			p.Steps = approvalSteps(&sync.Outdated[i].Pending)
+			p.Steps = approvalSteps(sync.Outdated[i].NamedStep(), nil)
 		}
 		return &p
 	case status.AxisSynced, status.AxisOutOfSync, status.AxisHeld:
@@ -62,12 +62,12 @@ func changeProblem(in Input, sync *status.Sync, d *status.Deployment) *status.Pr
 	return nil
 }
 
-func approvalSteps(p *status.Pending) []status.Step {
+func approvalSteps(command string, withdrawal *status.Withdrawal) []status.Step {
 	var steps []status.Step
-	if p.NextStep() != "" {
-		steps = append(steps, status.Step{Text: "To approve it", Command: p.NextStep()})
+	if command != "" {
+		steps = append(steps, status.Step{Text: "To approve it", Command: command})
 	}
-	return append(steps, p.Withdrawal.Steps()...)
+	return append(steps, withdrawal.Steps()...)
 }
 
 // healthProblem describes a rollback, a hold or failing replicas. It returns nil if the deployment is healthy, or makes

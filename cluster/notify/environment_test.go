@@ -36,7 +36,7 @@ func TestProposedReleaseIsAnnouncedOnce(t *testing.T) {
 			after(evaluateInterval)
 		}
 		got := r.texts(r.took())
-		if len(got) != 1 || !strings.Contains(got[0], "shop@prod: a release is approved by alice") || !strings.Contains(got[0], "jaco audit review shop@prod") {
+		if len(got) != 1 || !strings.Contains(got[0], "shop@prod: a release is approved by alice") || !strings.Contains(got[0], "jaco audit review --sign") {
 			t.Errorf("sent %q, want one message with the approver and the command", got)
 		}
 	})

@@ -137,7 +137,7 @@ func channelFacts(in input) []fact {
 			continue
 		}
 		add("release/"+r.Deployment, "proposed "+r.Revision, notice{
-			Kind: desired.NoticeAwaiting, Deployment: r.Deployment, Revision: r.Revision, Command: r.Review,
+			Kind: desired.NoticeAwaiting, Deployment: r.Deployment, Revision: r.Revision, Command: status.ReviewCommand,
 			Text: fmt.Sprintf("deployment %s: %s", in.status.Cluster.DisplayName(r.Deployment), r),
 		})
 	}
@@ -211,6 +211,14 @@ func deploymentFacts(in *input, d *status.Deployment) (facts []fact) {
 			Text: fmt.Sprintf("deployment %s at %s keeps running, but needs a new approval (%s): %s", d.DisplayName(), short(d.Target), d.Sync, d.Reason),
 		})
 	}
+	for _, a := range d.Actions {
+		if a.AwaitsApproval() { // omit a.Command, whose arguments can be as sensitive as a log
+			add("request/"+a.Tag, "awaiting", notice{
+				Kind: desired.NoticeAwaiting, Deployment: d.Name, Revision: a.Revision, Command: a.NextStep(),
+				Text: fmt.Sprintf("deployment %s: tag %s needs approval: %s", d.DisplayName(), a.Tag, a.Reason),
+			})
+		}
+	}
 	if d.Outcome.State == status.OutcomeWithdrawn {
 		add("rollback/"+d.Name, "requested "+d.Target, notice{
 			Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Target,
@@ -267,7 +275,7 @@ func pendingFact(in *input, p status.Pending) fact {
 func reapprovalCommand(s *status.Status, deployment string) string {
 	for _, o := range s.Sync.Outdated {
 		if o.Deployment == deployment {
-			return o.NextStep()
+			return o.NamedStep()
 		}
 	}
 	return ""

@@ -35,7 +35,8 @@ func TestStoredKeys(t *testing.T) {
 						faultOf(status.FaultRelease, ""), faultOf(status.FaultRoutes, "login-failed"),
 						faultOf(status.FaultCertificate, "a"),
 					}},
-				{Name: "c", Target: "t", Health: status.HealthProgressing, Reason: text},
+				{Name: "c", Target: "t", Health: status.HealthProgressing, Reason: text,
+					Actions: []status.Action{{Tag: "exec/c/db/1", Reason: text, Review: text}}},
 			},
 			Nodes: []status.Node{
 				{Name: "n1", Availability: "active", Upgrade: &liveness.UpgradeStatus{Version: "v2", GivenUp: true, Reason: text}},
@@ -110,6 +111,7 @@ pending/waits awaiting p
 policy/a Suspect t
 policy/b PolicyOutdated t
 repository refused unsigned h
+request/exec/c/db/1 awaiting
 upgrade/n1 given-up v2
 upgrade/n2 failed v2
 upgrade/n3 done

@@ -128,7 +128,7 @@ func TestOneMessageForAChangeInAllEnvironments(t *testing.T) {
 		r.set(addEnvironments)
 		stop := r.lead()
 		r.set(waitingIn(revisionA, "shop", "shop--pr1", "shop--staging"))
-		want := "shop@prod at aa0000000000 needs approval: 0 of 1 approvals\nIt also waits in shop@staging: 0 of 1 approvals\n```jaco audit review shop --sign```"
+		want := "shop@prod at aa0000000000 needs approval: 0 of 1 approvals\nIt also waits in shop@staging: 0 of 1 approvals\n```jaco audit review --sign```"
 		if got := r.texts(r.took()); len(got) != 1 || !strings.HasSuffix(got[0], want) {
 			t.Errorf("sent %q", got)
 		}

@@ -34,7 +34,7 @@ func (r ProposedRelease) Step(name string) Step {
 		return Step{Text: "To take your approval back",
 			Command: "jaco audit review " + ShellName(name) + " --withdraw --sign"}
 	}
-	return Step{Text: "To review it", Command: r.Review}
+	return Step{Text: "To approve it", Command: ReviewCommand}
 }
 
 // Unfit explains why a build should not be released. The zero value means that nothing is known against it.

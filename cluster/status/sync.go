@@ -1,13 +1,11 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -107,14 +105,6 @@ type Pending struct {
 	Withdrawal *Withdrawal `json:"withdrawal,omitempty"`
 }
 
-// NextStep returns the command that a signer should run for a waiting change, or "".
-func (p *Pending) NextStep() string {
-	if p.Patchable {
-		return PatchCommand("")
-	}
-	return cmp.Or(p.Review, p.Command)
-}
-
 // PendingGroup holds the waiting changes that one command reviews. They belong to the environments of one folder.
 type PendingGroup struct {
 	Folder  string
@@ -138,12 +128,7 @@ func (c *Cluster) GroupPending(pending []Pending) (groups []PendingGroup) {
 }
 
 // NextStep returns the command that a signer should run for all of the group's changes, or "".
-func (g PendingGroup) NextStep() string {
-	if len(g.Changes) == 1 {
-		return g.Changes[0].NextStep()
-	}
-	return verified.ApproveCommand(g.Folder)
-}
+func (g PendingGroup) NextStep() string { return g.Changes[0].NextStep() }
 
 // PendingLine is a commit that waits for the same reason in one or more deployments.
 type PendingLine struct {

@@ -40,7 +40,7 @@ func TestStatusGroupsEnvironments(t *testing.T) {
 		t.Errorf("the overview is:\n%s", &overview)
 	}
 	for _, out := range []string{overview.String(), sync.String()} {
-		for _, once := range []string{"needs bob", "jaco audit review", "jaco audit review shop --sign"} {
+		for _, once := range []string{"needs bob", "jaco audit review", "jaco audit review --sign"} {
 			if strings.Count(out, once) != 1 {
 				t.Errorf("want %q once in:\n%s", once, out)
 			}

@@ -266,13 +266,13 @@ func pendingSettings(s *status.Sync) []status.Pending {
 func renderOutdated(out io.Writer, c *status.Cluster, o status.Outdated) {
 	fmt.Fprintf(out, "\n%s  %s\n", o.Sync, c.DisplayName(o.Deployment))
 	newProblemWriter(out, false).text("  ", "  ", o.Reason)
-	renderCommand(out, o.NextStep())
+	renderCommand(out, o.NamedStep())
 }
 
 // renderReviewAll prints the command that approves several outdated deployments at once.
 func renderReviewAll(out io.Writer, s *status.Sync) {
 	if len(s.Outdated) > 1 && s.Outdated[0].Review != "" {
-		fmt.Fprintln(out, "\nTo review and approve all of these at once, run: jaco audit review --sign")
+		fmt.Fprintln(out, "\nTo review and approve all of these at once, run: "+status.ReviewCommand)
 	}
 }
 
@@ -513,7 +513,7 @@ func renderActions(out io.Writer, deployments []status.Deployment, service strin
 			fmt.Fprint(out, prefix)
 			newProblemWriter(out, false).text("Tag      ", strings.Repeat(" ", labelWidth), text)
 			prefix = ""
-			for _, line := range [][2]string{{"Command", a.Command}, {"Approve", cmp.Or(a.Review, a.Approve)}, {"Logs", a.Logs}} {
+			for _, line := range [][2]string{{"Command", a.Command}, {"Approve", a.NextStep()}, {"Logs", a.Logs}} {
 				if line[1] != "" {
 					fmt.Fprintf(out, "  %-8s %s\n", line[0]+":", line[1])
 				}

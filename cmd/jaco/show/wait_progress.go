@@ -111,8 +111,8 @@ func waitingLine(awaited string) string {
 // awaitedApproval names the signers who can approve a change, and their command.
 func awaitedApproval(c *status.Cluster, p *status.Pending) string {
 	missing := p.Need - len(p.Have)
-	if p.NextStep() == "" || len(p.Eligible) < max(missing, 1) {
+	if p.NamedStep() == "" || len(p.Eligible) < max(missing, 1) {
 		return "an approval of " + c.DisplayName(p.Deployment) + ": " + p.Reason
 	}
-	return signing.AwaitedSigners(missing, p.Eligible) + ": " + p.NextStep()
+	return signing.AwaitedSigners(missing, p.Eligible) + ": " + p.NamedStep()
 }

@@ -141,6 +141,6 @@ func (p *play) runPrinted(name string) {
 	if w == nil || w.NextStep() == "" || !strings.Contains(out, w.NextStep()) {
 		p.T.Fatal(fmt.Sprintf("status sync prints no command for %s:\n%s", name, out))
 	}
-	p.Any().Obey(p.Repo, w.NextStep())
+	p.Any().Obey(p.Repo, w.NamedStep())
 	p.Deliver(p.Member(1))
 }

@@ -127,7 +127,7 @@ func (s *suite) changes(t *testing.T) {
 		return len(st.Sync.Pending) == 1, stage.Summary(st)
 	}, s.Member(0))
 	s.shows(t, "main", "bank needs approval from bob")
-	s.shows(t, "main pre", "jaco audit review bank --sign")
+	s.shows(t, "main pre", "jaco audit review --sign")
 
 	s.commit("More room", map[string]string{stage.Path("shop"): shop("2", 1)})
 	s.Push()

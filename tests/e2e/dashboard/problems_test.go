@@ -71,7 +71,7 @@ func TestProblems(t *testing.T) {
 	}
 	c.Push()
 	want(wait("shop", 5*time.Second), "Waiting for alice or bob: jaco audit review shop --sign\n")
-	want(first.Jaco("status"), "To approve it, run: jaco audit review bank --sign\n")
+	want(first.Jaco("status"), "To approve it, run: jaco audit review --sign\n")
 	s.page = browser.Start(t, &first.Node.Space, browser.Config{})
 	see := func(path, name string, parts ...string) {
 		t.Helper()

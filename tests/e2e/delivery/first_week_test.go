@@ -164,7 +164,7 @@ func (o *office) reviewTwoCommits(t *testing.T) {
 	const danger = "route shop.test/admin no longer requires a login"
 	for _, path := range []string{"/", "/deployments/shop@prod", "/revisions/" + o.Head()} {
 		_, page := o.request(t.Context(), dashboard+path, http.Header{}, nil)
-		wantInOrder(t, page, danger, "Open the admin page", "Fix a comment", "jaco audit review shop@prod --sign")
+		wantInOrder(t, page, danger, "Open the admin page", "Fix a comment", "jaco audit review --sign")
 	}
 	wantInOrder(t, o.approve("carol", "shop@prod"), danger, "alice  Open the admin page", "alice  Fix a comment", "+# a comment", "auth: {basic: users}", "Pushed")
 	o.answers("/admin", http.StatusOK, "version 1")

@@ -34,7 +34,8 @@ func TestDelegationAndReapproval(t *testing.T) {
 		w := st.Sync.Pending
 		return len(w) == 1 && strings.HasPrefix(w[0].Reason, "cluster.yaml#backup") && slices.Equal(w[0].Eligible, []string{"alice"}), stage.Summary(st)
 	})
-	p.printsCommand("cluster", []string{"status"}, []string{"status", "plan", c.Repo.Dir})
+	p.printsCommand("jaco audit review --sign", "status")
+	p.printsCommand("jaco audit review cluster --sign", "status", "plan", c.Repo.Dir)
 	p.approve("alice")
 	p.Eventually(patience, "root's tag to count", func(st *status.Status) (bool, string) {
 		return len(st.Sync.Pending) == 0, stage.Summary(st)
@@ -52,7 +53,7 @@ func TestDelegationAndReapproval(t *testing.T) {
 			return slices.EqualFunc(st.Sync.Outdated, units, same), stage.Summary(st)
 		})
 		if len(units) > 0 {
-			p.printsCommand(units[0], []string{"status"})
+			p.printsCommand("jaco audit review "+units[0]+" --sign", "status")
 			p.approve("alice")
 		}
 	}
@@ -66,12 +67,10 @@ func TestDelegationAndReapproval(t *testing.T) {
 	}
 }
 
-// printsCommand checks that each jaco command prints the command that approves a unit.
-func (p *play) printsCommand(unit string, commands ...[]string) {
+// printsCommand checks that jaco prints a command when it runs with the given arguments.
+func (p *play) printsCommand(command string, args ...string) {
 	p.T.Helper()
-	for _, args := range commands {
-		if out := p.Any().Jaco(args...); !strings.Contains(out, "jaco audit review "+unit+" --sign") {
-			p.T.Fatal("jaco " + strings.Join(args, " ") + " prints no command for " + unit + ":\n" + out)
-		}
+	if out := p.Any().Jaco(args...); !strings.Contains(out, command) {
+		p.T.Fatal("jaco " + strings.Join(args, " ") + " does not print " + command + ":\n" + out)
 	}
 }
