@@ -70,6 +70,10 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, isPendi
 		if earlier := accepted.Previous.Find(recorded.Converged); earlier != nil && state.Revision != state.Target {
 			state.RevisionSigners = signersOf(earlier)
 		}
+		if shown := accepted.Find(cmp.Or(recorded.Converged, accepted.Revision)); shown != nil {
+			state.Subject = shown.Subject
+			state.RevisionAt = shown.RequestedAt
+		}
 		if accepted.RunsEarlierRevision(recorded) {
 			running = accepted.RollbackTarget(recorded)
 		}

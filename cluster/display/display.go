@@ -1,9 +1,10 @@
-// Package display shortens texts and formats sizes for people to read.
+// Package display shortens texts and formats sizes and durations for people to read.
 package display
 
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Ellipsis marks the place where Shorten cut a text.
@@ -63,4 +64,18 @@ func VolumeSize(bytes int64) string {
 		return fmt.Sprintf("~%.1f %s", size, unit)
 	}
 	return fmt.Sprintf("~%.0f %s", size, unit)
+}
+
+// Duration formats a duration as a whole number of seconds, minutes, hours or days.
+func Duration(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d < time.Minute:
+		return fmt.Sprintf("%d s", int(d.Seconds()))
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d min", int(d.Minutes()))
+	case d < 2*day:
+		return fmt.Sprintf("%d h", int(d.Hours()))
+	}
+	return fmt.Sprintf("%d days", int(d/day))
 }

@@ -28,13 +28,18 @@ type Deployment struct {
 	Target   string   `json:"target"`
 	Signers  []string `json:"signers"` // of Target
 	// RevisionSigners is set if Revision is not Target, and the node still has that revision.
-	RevisionSigners []string   `json:"revision_signers,omitempty"`
-	Sync            SyncAxis   `json:"sync"`
-	Health          HealthAxis `json:"health"`
-	Reason          string     `json:"reason"`
-	Code            Code       `json:"code,omitempty"`
-	Outcome         Outcome    `json:"outcome,omitzero"`
-	Services        []Service  `json:"services"`
+	RevisionSigners []string `json:"revision_signers,omitempty"`
+	// Subject and RevisionAt describe Revision, or Target if no revision has converged. Subject is the first line of the
+	// commit message. RevisionAt is the date of the commit, or of its approval if that came later.
+	Subject    string    `json:"subject,omitempty"`
+	RevisionAt time.Time `json:"revision_at,omitzero"`
+
+	Sync     SyncAxis   `json:"sync"`
+	Health   HealthAxis `json:"health"`
+	Reason   string     `json:"reason"`
+	Code     Code       `json:"code,omitempty"`
+	Outcome  Outcome    `json:"outcome,omitzero"`
+	Services []Service  `json:"services"`
 	// Ignored lists the fields in the deployment's files that are parsed but have no effect, and the
 	// warnings about those files.
 	Ignored []IgnoredField `json:"ignored"`

@@ -205,6 +205,8 @@ type Accepted struct {
 	Signers    []signing.Approval
 	// Rules is the version of the rules that accepted Revision, or 0 before signing.RulesChanges.
 	Rules signing.Rules
+	// Subject is the first line of Revision's commit message, for display. It is "" if the commit cannot be read.
+	Subject string
 	// RequestedAt is the date of the commit, or the time of its approval if that needed a later claim.
 	// It is zero for a revision from before signing.RulesChanges.
 	RequestedAt time.Time

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -19,6 +20,21 @@ func (v *Verifier) Revisions(ctx context.Context, query history.Query) *history.
 		return v.compileForDisplay(evidence, deployment, commit)
 	}
 	return v.revisions.Page(ctx, history.Sources{Snapshot: snapshot, Evidence: evidence, View: v.View(), Compile: compile}, query)
+}
+
+// subjectOf returns the subject of a deployment's revision, or "" if the commit cannot be read. It reads the commit
+// only if the current view lacks the subject.
+func (v *Verifier) subjectOf(deployment string, revision signing.Hash) string {
+	if view := v.View(); view != nil {
+		if known := view.Deployments[deployment].Find(revision); known != nil && known.Subject != "" {
+			return known.Subject
+		}
+	}
+	commit, err := signing.ReadCommit(v.config.Objects, revision)
+	if err != nil {
+		return ""
+	}
+	return cluster.TextOf(commit).Subject
 }
 
 // compileForDisplay compiles a deployment as of a past commit. It checks no signatures and no

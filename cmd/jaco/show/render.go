@@ -50,24 +50,8 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		terminal.Println(out, "No deployments. To create one, push a signed commit that adds deployments/NAME/compose.yaml.", "")
 		return nil
 	}
-	t := terminal.NewTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY")
-	t.MayOmit(wide, "REVISION", "TARGET", "SIGNED BY")
 	folders := status.GroupEnvironments(st.Deployments)
-	for _, d := range slices.Concat(folders...) {
-		if d.IsFreePreview() && !wide {
-			continue
-		}
-		t.Add(
-			terminal.TextCell(d.DisplayName()),
-			syncCell(d.Sync),
-			healthCell(d.Health),
-			terminal.TextCell(replicaCount(d)),
-			terminal.TextCell(terminal.RevisionText(d.Revision, wide)),
-			terminal.TextCell(terminal.RevisionText(d.Target, wide)),
-			terminal.TextCell(strings.Join(d.ShownSigners(), ",")),
-		)
-	}
-	if err := t.Flush(); err != nil {
+	if err := renderDeploymentTable(out, slices.Concat(folders...), wide); err != nil {
 		return err
 	}
 	renderPreviews(out, folders)
@@ -293,6 +277,7 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.DisplayName(),
 		terminal.Paint(string(d.Sync), syncCell(d.Sync).Colour, colours), terminal.Paint(string(d.Health), healthCell(d.Health).Colour, colours),
 		runs, terminal.OrDash(terminal.ShortID(d.Target)), terminal.OrDash(strings.Join(d.Signers, ", ")))
+	renderRevision(out, d)
 	if p := d.Preview; p != nil && (p.PullRequest != "" || d.Sync != status.AxisInvalid) { // the invalid revision may have a pull request
 		fmt.Fprintf(out, "Preview  %s\n", d.Preview)
 	}

@@ -57,8 +57,8 @@ func Command(global *cli.Flags) *cobra.Command {
 		Use:   "status [DEPLOYMENT[/SERVICE]]",
 		Short: "Show the sync state and health of deployments",
 		Long: `Show the sync state and health of all deployments, or the replicas of one
-deployment or service. REVISION is the commit that runs, and TARGET is the commit
-that should run. Add -o wide for whole reasons and ignored compose fields.
+deployment or service. REVISION is the commit that runs. TARGET appears if another
+commit should run. Add -o wide for whole reasons and ignored compose fields.
 
 ` + WaitHelp,
 		Example: "  jaco status\n  jaco status shop/api\n  jaco status --wait --revision $SHA\n  jaco status shop --patch | git apply",

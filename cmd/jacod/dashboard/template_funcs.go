@@ -138,23 +138,9 @@ func (d *Dashboard) ago(v any) string {
 	}
 	since := d.clock().Sub(t)
 	if since < 0 {
-		return "in " + formatDuration(-since)
+		return "in " + display.Duration(-since)
 	}
-	return formatDuration(since) + " ago"
-}
-
-// formatDuration formats a duration as a whole number of seconds, minutes, hours or days.
-func formatDuration(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d < time.Minute:
-		return fmt.Sprintf("%d s", int(d.Seconds()))
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%d min", int(d.Minutes()))
-	case d < 2*day:
-		return fmt.Sprintf("%d h", int(d.Hours()))
-	}
-	return fmt.Sprintf("%d days", int(d/day))
+	return display.Duration(since) + " ago"
 }
 
 // took formats the duration between two times. It returns a dash if either time is missing or the
@@ -164,7 +150,7 @@ func took(from, to any) string {
 	if a.IsZero() || b.Before(a) {
 		return "–"
 	}
-	return formatDuration(b.Sub(a))
+	return display.Duration(b.Sub(a))
 }
 
 // percent formats a percentage, or returns a dash for nil.

@@ -177,3 +177,15 @@ func TestAlarmAdvisesNoRollbackWhileAReplicaStarts(t *testing.T) {
 		t.Errorf("the alarm advises %s", fault.Step.Command)
 	}
 }
+
+func TestSubjectAndDateBelongToTheShownRevision(t *testing.T) {
+	w := newWorld(t)
+	running := w.view.Deployments[Deployment]
+	running.Subject = "Open the shop"
+	running.RequestedAt = w.now
+	w.push("web:1", "web:crash")
+	w.view.Deployments[Deployment].Subject = "Break the shop"
+	if d := w.Status().Deployments[0]; d.Subject != running.Subject || !d.RevisionAt.Equal(running.RequestedAt) {
+		t.Errorf("after a rollback, the subject is %q and the date is %s", d.Subject, d.RevisionAt)
+	}
+}

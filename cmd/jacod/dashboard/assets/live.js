@@ -184,7 +184,7 @@ document.addEventListener("click", async (event) => {
   setTimeout(() => { button.textContent = "Copy"; }, 2000);
 });
 
-// Formats a duration. It must match formatDuration in template_funcs.go.
+// Formats a duration. It must match display.Duration in cluster/display.
 function formatDuration(seconds) {
   if (seconds < 60) return Math.floor(seconds) + " s";
   if (seconds < 7200) return Math.floor(seconds / 60) + " min";
