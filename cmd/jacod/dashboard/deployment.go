@@ -26,11 +26,12 @@ type deploymentPage struct {
 	Backups      []status.Backup
 	Unprotected  []status.Unprotected
 	Pending      []pendingCard
+	Waiting      []waitingCard
+	Cards        []problemCard
 	Repository   string // the clone URL, for links to the forge
 	History      *history.Page
 	Records      []cluster.AuditRecord // newest first
 	Lines        []LogLine             // most recent log lines; nil without a login
-	FailedLines  []LogLine             // the end of the log of Deployment.FailedReplica
 	LinesProblem string                // why Lines may be incomplete, or ""
 }
 
@@ -87,15 +88,15 @@ func (d *Dashboard) serveDeployment(w http.ResponseWriter, r *http.Request) {
 	one.Backups = filterSlice(st.Backups, func(v *status.Backup) bool { return v.Deployment == name })
 	one.Unprotected = filterSlice(st.Unprotected, func(v *status.Unprotected) bool { return v.Deployment == name })
 	one.Pending = d.pendingCards(r.Context(), st, filterSlice(st.Sync.Pending, func(v *status.Pending) bool { return v.Deployment == name }))
+	one.Waiting = filterSlice(waitingCards(st, viewerOf(r)), func(v *waitingCard) bool { return v.Deployment == name })
+	one.Cards = deploymentCards(one.Deployment, one.Explain())
+	d.addFailedLines(r, one.Cards, maxLines)
 	var err error
 	if viewerOf(r).mayReadLogs() {
 		ctx, cancel := context.WithTimeout(r.Context(), remoteDataTimeout)
 		defer cancel()
 		if one.Lines, err = d.logLines(ctx, logFilter{Deployment: name}, maxLines); err != nil && ctx.Err() != nil {
 			one.LinesProblem = "Some nodes have not responded yet."
-		}
-		if failed := one.FailedReplica; failed != nil {
-			one.FailedLines, _ = d.logLines(ctx, logFilter{Deployment: name, Service: failed.Service, Replica: failed.ID}, maxLines) // as above
 		}
 	}
 	if one.Records, _, err = d.auditRecords(r, cluster.AuditFilter{Deployment: name, NewestFirst: true, Hide: cluster.RoutineTypes()}, maxRecords); err != nil {
@@ -115,15 +116,6 @@ func restrictHistory(reader status.Reader, all *history.Page) *history.Page {
 		r.Reason, r.NoReturn = reader.Text(r.Reason), reader.Text(r.NoReturn)
 	}
 	return &shown
-}
-
-// Cards returns the deployment's problems. The last has the log of the failed replica.
-func (p *deploymentPage) Cards() []problemCard {
-	cards := deploymentCards(p.Deployment, p.Explain())
-	if len(cards) > 0 {
-		cards[len(cards)-1].Lines = p.FailedLines
-	}
-	return cards
 }
 
 // addServices sets the fields Services and Unmeasured. The field History must be set.

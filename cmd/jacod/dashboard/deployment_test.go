@@ -28,7 +28,7 @@ const shopPage = "/deployments/shop"
 func busyShop(t testing.TB) *source {
 	s := example(t)
 	s.status.Sync.Repo = "git@github.com:acme/fleet.git"
-	d := &s.status.Deployments[slices.IndexFunc(s.status.Deployments, func(d status.Deployment) bool { return d.Name == "shop" })]
+	d := shopOf(s)
 	d.Services = []status.Service{{
 		Name: "api", Image: "registry.team.test:5000/api:1.2", Digest: "registry.team.test:5000/api@sha256:" + strings.Repeat("ab", 32),
 		Desired: 2, Healthy: 2, Restarts: 3, MemoryLimit: 200 << 20,
@@ -56,6 +56,11 @@ func busyShop(t testing.TB) *source {
 	}
 	s.revisions[0].Outcome, s.revisions[0].Reason, s.revisions[0].Body = history.RolledBack, "api exited with code 3", "It is faster."
 	return s
+}
+
+// shopOf returns the deployment shop in a source's status.
+func shopOf(s *source) *status.Deployment {
+	return &s.status.Deployments[slices.IndexFunc(s.status.Deployments, func(d status.Deployment) bool { return d.Name == "shop" })]
 }
 
 // visibleText returns the text of a page, with single spaces in place of its tags.
@@ -100,7 +105,7 @@ func TestServiceSummary(t *testing.T) {
 
 func TestBeforeFirstRunAndBackup(t *testing.T) {
 	s := busyShop(t)
-	d := &s.status.Deployments[slices.IndexFunc(s.status.Deployments, func(d status.Deployment) bool { return d.Name == "shop" })]
+	d := shopOf(s)
 	d.Services = append(d.Services, status.Service{Name: "report", Image: "report:1"}, status.Service{Name: "idle", Image: "idle:1"})
 	s.status.Jobs[0].Runs = nil
 	s.status.Backups = []status.Backup{{Deployment: "shop", Volume: "data", Target: "main", Next: new(noon.Add(time.Minute))}}
@@ -168,7 +173,7 @@ func TestRequestsAreListed(t *testing.T) {
 	handler := serve(t, busyShop(t))
 	wantInPage(t, pageAt(handler, shopPage), "pending One-off command in db Log in to see the command Tag exec/shop/db/1")
 	wantInPage(t, sendWithSession(handler, http.MethodGet, shopPage, logInLocally(t, handler)).Body.String(),
-		"pending One-off command in db vacuumdb --all Tag exec/shop/db/1, signed by alice git tag -s again",
+		"pending One-off command in db vacuumdb --all Tag exec/shop/db/1, signed by alice", "git tag -s again",
 		"done Restart of api", `<span class="state bad">failed</span> <strong>Retry`, "rolled back again")
 }
 
@@ -207,4 +212,42 @@ func TestDeploymentTextIsEscaped(t *testing.T) {
 			t.Errorf("%s has unescaped markup or an inline style, or lacks the text: %s", path, page)
 		}
 	}
+}
+
+func TestPagesShowSubjectAndAge(t *testing.T) {
+	s := busyShop(t)
+	shopOf(s).Subject = "Fix <b>the\u202e cart"
+	shopOf(s).RevisionAt = noon.Add(-77 * time.Hour)
+	s.revisions = nil
+	for _, path := range []string{"/", shopPage} {
+		wantInPage(t, pageAt(serve(t, s), path), "Fix &lt;b&gt;the� cart", "3 days ago")
+	}
+}
+
+func TestRollbackComesBeforeTheRevisions(t *testing.T) {
+	s := busyShop(t)
+	shopOf(s).Rollback = &status.Rollback{Revision: "a1a1", Command: "jaco audit review shop --rollback --sign"}
+	top, _, _ := strings.Cut(pageAt(serve(t, s), shopPage), `id="history"`)
+	wantInPage(t, top, "To return to revision a1a1, run: jaco audit review shop --rollback --sign", "!<details")
+}
+
+func TestPagesShowNoStoredValues(t *testing.T) {
+	s := busyShop(t)
+	s.records[0].Type = string(cluster.EventRolledBack)
+	s.proof.Record = s.records[0]
+	s.revisions[0].Services[0].Kind = desired.UpdatedPolicy
+	handler := serve(t, s)
+	for _, path := range paths {
+		wantInPage(t, visibleText(pageAt(handler, path)), "!taken-back", "!updated-policy")
+	}
+	wantInPage(t, pageAt(handler, shopPage), "rolled back runs whole", "api settings changed")
+}
+
+func TestFleetShowsTheSignersOfTheRunningRevision(t *testing.T) {
+	s := busyShop(t)
+	shop := shopOf(s)
+	shop.Target = "failed"
+	shop.Signers = []string{"dave"}
+	shop.RevisionSigners = []string{"carol"}
+	wantInPage(t, tableRow(t, serve(t, s), "/", "deployment-shop"), "signed by carol", "!dave")
 }

@@ -15,6 +15,7 @@ import (
 // fleetPage is the data of fleet.html: one page of the deployment list, with the most urgent folder first.
 type fleetPage struct {
 	Pending  []pendingCard
+	Waiting  []waitingCard
 	Problems []problemCard
 	Find     string
 	Filters  []fleetFilter
@@ -32,8 +33,9 @@ type fleetRow struct {
 	*status.Deployment
 	Route        *status.Route // the first route that a browser can open, or else the first route; nil without routes
 	MoreRoutes   int
-	IsFurther    bool // the row above has another environment of the same folder
-	FreePreviews int  // of the folder; set only in its first row
+	IsFurther    bool     // the row above has another environment of the same folder
+	FreePreviews int      // of the folder; set only in its first row
+	Waiting      []string // see waitingCard.Kind
 }
 
 func newFleetRow(d *status.Deployment, routes []*status.Route) fleetRow {
@@ -78,24 +80,30 @@ type fleetFilter struct {
 	Selected  bool
 }
 
-// maxRows is how many deployments a page shows.
-const maxRows = 100
+const (
+	maxRows       = 100 // deployments on one page
+	maxFleetLines = 3   // log lines of a failed replica on the start page
+)
 
 // serveFleet serves the start page, which lists the deployments.
 func (d *Dashboard) serveFleet(w http.ResponseWriter, r *http.Request) {
 	p := page{Title: "Fleet", Menu: "/", Status: d.statusFor(r)}
 	if p.Status != nil {
-		data := newFleetPage(p.Status.Deployments, routesByDeployment(p.Status.Routes), r.URL.Query())
+		waiting := waitingCards(p.Status, viewerOf(r))
+		data := newFleetPage(p.Status.Deployments, routesByDeployment(p.Status.Routes), waiting, r.URL.Query())
 		data.Pending = d.pendingCards(r.Context(), p.Status, p.Status.Sync.Pending)
 		data.Problems = fleetCards(p.Status)
+		d.addFailedLines(r, data.Problems, maxFleetLines)
 		p.Data = data
 	}
 	d.renderPage(w, r, "fleet.html", p)
 }
 
-func newFleetPage(all []status.Deployment, routes map[string][]*status.Route, query url.Values) fleetPage {
+func newFleetPage(all []status.Deployment, routes map[string][]*status.Route, waiting []waitingCard,
+	query url.Values) fleetPage {
 	find, show := strings.TrimSpace(query.Get("find")), query.Get("show")
-	f := fleetPage{Find: find}
+	f := fleetPage{Find: find, Waiting: waiting}
+	kinds := waitingKinds(waiting)
 	address := func(show string, from int) string {
 		to := url.Values{}
 		for name, value := range map[string]string{"find": find, "show": show} {
@@ -127,7 +135,7 @@ func newFleetPage(all []status.Deployment, routes map[string][]*status.Route, qu
 			continue
 		}
 		kind := [...]string{"", "moving", "attention", "attention"}[max(rank(tone(string(state.Health))), rank(tone(string(state.Sync))))]
-		if state.IsFailing() {
+		if state.IsFailing() || len(kinds[state.Name]) > 0 {
 			kind = "attention"
 		}
 		counts[""]++
@@ -152,6 +160,7 @@ func newFleetPage(all []status.Deployment, routes map[string][]*status.Route, qu
 	f.Matches = len(matches)
 	for i, state := range matches[from:min(from+maxRows, len(matches))] {
 		row := newFleetRow(state, routes[state.Name])
+		row.Waiting = kinds[state.Name]
 		row.IsFurther = i > 0 && f.Rows[i-1].FolderName() == state.FolderName()
 		if !row.IsFurther {
 			row.FreePreviews = free[state.FolderName()]

@@ -10,7 +10,7 @@ import (
 
 func TestOutcomes(t *testing.T) {
 	outcomes.Run(t, func(t *testing.T, w *outcomes.World, want outcomes.Want) {
-		page := newFleetPage(w.Status().Deployments, nil, url.Values{})
+		page := newFleetPage(w.Status().Deployments, nil, nil, url.Values{})
 		if isHealthy := page.Healthy == 1; isHealthy != (want.Health == status.HealthHealthy) {
 			t.Errorf("the page counts %d healthy deployments", page.Healthy)
 		}

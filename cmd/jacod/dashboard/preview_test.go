@@ -23,7 +23,7 @@ func TestFleetGroupsEnvironments(t *testing.T) {
 		{Name: "shop", Sync: status.AxisSynced, Health: status.HealthHealthy},
 		{Name: "shop--pr1", Folder: "shop", Sync: status.AxisOutOfSync, Health: status.HealthSuspended, Preview: &status.Preview{}},
 		{Name: "shop--staging", Folder: "shop", Sync: status.AxisSynced, Health: status.HealthDegraded},
-	}, nil, nil)
+	}, nil, nil, nil)
 	var names []string
 	for _, row := range page.Rows {
 		names = append(names, row.Name)

@@ -1,8 +1,11 @@
 package dashboard
 
 import (
+	"context"
+	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -11,10 +14,12 @@ import (
 // problemCard is a problem of a deployment or a node.
 type problemCard struct {
 	status.Problem
-	Subject string
-	Link    string // the subject's page; "" on that page
-	Tone    string
-	Lines   []LogLine // the log of the failed replica
+	Subject    string
+	Link       string // the subject's page; "" on that page
+	Tone       string
+	Log        *logFilter // selects the log of the failed replica; nil without such a replica
+	Lines      []LogLine  // the end of that log
+	NeedsLogin bool       // a login may give access to that log
 }
 
 // maxProblemCards limits the cards of deployments on the start page. Its table links to the others.
@@ -35,8 +40,28 @@ func deploymentCards(d *status.Deployment, problems []status.Problem) (cards []p
 	if len(cards) > 0 { // the problem with the data comes after a problem with a later commit
 		last := &cards[len(cards)-1]
 		last.Steps = slices.Concat(d.DataPatchSteps(), last.Steps)
+		if failed := d.FailedReplica; failed != nil {
+			last.Log = &logFilter{Deployment: d.Name, Service: failed.Service, Replica: failed.ID}
+		}
 	}
 	return cards
+}
+
+// addFailedLines adds the last log lines of the failed replicas to their cards, if the viewer may read logs.
+func (d *Dashboard) addFailedLines(r *http.Request, cards []problemCard, limit int) {
+	ctx, cancel := context.WithTimeout(r.Context(), remoteDataTimeout)
+	defer cancel()
+	var reads sync.WaitGroup // so that an unreachable node does not use up the time of the other cards
+	for i := range cards {
+		switch card := &cards[i]; {
+		case card.Log == nil:
+		case viewerOf(r).mayReadLogs():
+			reads.Go(func() { card.Lines, _ = d.logLines(ctx, *card.Log, limit) }) // the lines are optional
+		default:
+			card.NeedsLogin = !viewerOf(r).loggedIn()
+		}
+	}
+	reads.Wait()
 }
 
 // nodeCards returns the card for a node that is down or drained, or nothing.

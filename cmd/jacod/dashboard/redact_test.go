@@ -26,7 +26,7 @@ func TestCommandsNeedLogin(t *testing.T) {
 			if strings.Contains(pageAt(handler, path), command) {
 				t.Errorf("%s: %s shows the command without a login", kind, path)
 			}
-			want := slices.Contains([]string{shopPage, "/audit", "/audit/7"}, path)
+			want := slices.Contains([]string{"/", shopPage, "/audit", "/audit/7"}, path)
 			if got := strings.Contains(sendWithSession(handler, http.MethodGet, path, key).Body.String(), command); got != want {
 				t.Errorf("%s: %s shows the command after a login: %t, want %t", kind, path, got, want)
 			}

@@ -31,8 +31,9 @@ func (d *Dashboard) functions() template.FuncMap {
 			}
 			return "not ready"
 		},
-		"name":       func(deployment string) string { return d.names().DisplayName(deployment) },
-		"names":      func(deployments []string) string { return d.names().DisplayList(deployments) },
+		"name":      func(deployment string) string { return d.names().DisplayName(deployment) },
+		"names":     func(deployments []string) string { return d.names().DisplayList(deployments) },
+		"typeLabel": typeLabel, "changeLabel": changeLabel,
 		"volumeSize": volumeSize, "spans": splitCode, "text": func(v any) string { return fmt.Sprint(v) },
 	}
 }

@@ -156,7 +156,7 @@ func (s *suite) views(t *testing.T) {
 		{"routes", "/", "nav a[href='/routes']", "main", "shop.example.com"},
 		{"data", "/", "nav a[href='/data']", "main", "jaco_store_data"},
 		{"jobs", "/", "nav a[href='/jobs']", "main", "No jobs"},
-		{"audit", "/", "nav a[href='/audit']", "table", "revision-claimed"},
+		{"audit", "/", "nav a[href='/audit']", "table", "revision claimed"},
 		{"entry", "/audit", "td.number a", "main", "verified the hash chain from this entry"},
 	} {
 		ctx := t.Context()
@@ -198,19 +198,37 @@ func pictureDirectory(t *testing.T) string {
 	return directory
 }
 
-// pictures saves screenshots of the page in light mode, in dark mode and at phone width.
+// pictures saves screenshots of the page in light mode, in dark mode and at phone width. It also checks
+// that the page fits a phone.
 func pictures(t *testing.T, page *browser.Browser, name string) {
 	t.Helper()
 	directory := pictureDirectory(t)
 	for _, look := range []struct {
 		name, scheme string
 		width        int
-	}{{"light", "light", 1280}, {"dark", "dark", 1280}, {"phone", "light", 390}} {
+	}{{"light", "light", 1280}, {"dark", "dark", 1280}, {"phone", "light", phoneWidth}} {
 		must(t, page.See(t.Context(), look.scheme, look.width))
 		path := filepath.Join(directory, name+"-"+look.name+".png")
 		must(t, os.WriteFile(path, rig.Must[[]byte](t)(page.Picture(t.Context())), 0o644))
 	}
 	t.Logf("pictures: %s", filepath.Join(directory, name+"-*.png"))
+	wantFitsPhone(t, page, name)
+}
+
+// phoneWidth is the width of a phone's screen, in pixels.
+const phoneWidth = 390
+
+// wantFitsPhone checks that neither the page nor any of its tables needs horizontal scrolling on a phone.
+func wantFitsPhone(t *testing.T, page *browser.Browser, name string) {
+	t.Helper()
+	must(t, page.See(t.Context(), "light", phoneWidth))
+	var wide []string
+	must(t, page.Eval(t.Context(), fmt.Sprintf(`[document.documentElement, ...document.querySelectorAll(".scroll")]
+		.filter(e => e.scrollWidth > e.clientWidth || e.clientWidth > %d)
+		.map(e => (e.ariaLabel ?? e.tagName) + ": " + e.scrollWidth + " pixels")`, phoneWidth), &wide))
+	if len(wide) > 0 {
+		t.Errorf("%s does not fit a phone: %q", name, wide)
+	}
 }
 
 // keyboard opens a deployment and filters the audit log using only the keyboard.
@@ -229,7 +247,7 @@ func (s *suite) keyboard(t *testing.T) {
 	s.shows(t, "#live", "live")
 	s.tabTo(t, "type")
 	must(t, s.page.Type(ctx, "cluster-initialized"))
-	s.shows(t, "tbody tr:only-child", "cluster-initialized")
+	s.shows(t, "tbody tr:only-child", "cluster initialized")
 	var focus string
 	must(t, s.page.Eval(ctx, "document.activeElement.name", &focus))
 	if focus != "type" {
