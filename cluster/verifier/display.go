@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -23,14 +24,14 @@ func (v *Verifier) Revisions(ctx context.Context, query history.Query) *history.
 }
 
 // subjectOf returns the subject of a deployment's revision, or "" if the commit cannot be read. It reads the commit
-// only if the current view lacks the subject.
-func (v *Verifier) subjectOf(deployment string, revision signing.Hash) string {
-	if view := v.View(); view != nil {
+// only if the view, which may be nil, lacks the subject.
+func subjectOf(src signing.Source, view *verified.View, deployment string, revision signing.Hash) string {
+	if view != nil {
 		if known := view.Deployments[deployment].Find(revision); known != nil && known.Subject != "" {
 			return known.Subject
 		}
 	}
-	commit, err := signing.ReadCommit(v.config.Objects, revision)
+	commit, err := signing.ReadCommit(src, revision)
 	if err != nil {
 		return ""
 	}

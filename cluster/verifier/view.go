@@ -167,7 +167,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	accepted.Signers, accepted.Desired, accepted.Outdated = pin.Signers, pin.runs(result.deployment), pin.outdated()
 	accepted.Folder, accepted.Environment, accepted.HostGateway = pin.Folder, pin.Environment, pin.HostGateway
 	accepted.SharedFiles = result.shared
-	accepted.Subject = v.subjectOf(name, pin.Revision)
+	accepted.Subject = subjectOf(v.config.Objects, v.View(), name, pin.Revision)
 	accepted.Privileges, accepted.HostRoots = pin.grants(result.deployment)
 	return accepted, nil
 }

@@ -26,7 +26,8 @@ func renderDeploymentTable(out io.Writer, deployments []*status.Deployment, wide
 		header = append(header, "TARGET")
 	}
 	t := terminal.NewTable(out, append(header, "AGE", "SIGNED BY", "SUBJECT")...)
-	t.MayOmit(wide, "REVISION", "TARGET", "AGE", "SUBJECT", "SIGNED BY")
+	t.MayOmit(wide, "REVISION", "TARGET", "SIGNED BY", "AGE", "SUBJECT")
+	t.WrapLast()
 	for _, d := range deployments {
 		if d.IsFreePreview() && !wide {
 			continue
