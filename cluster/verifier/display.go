@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -19,6 +21,21 @@ func (v *Verifier) Revisions(ctx context.Context, query history.Query) *history.
 		return v.compileForDisplay(evidence, deployment, commit)
 	}
 	return v.revisions.Page(ctx, history.Sources{Snapshot: snapshot, Evidence: evidence, View: v.View(), Compile: compile}, query)
+}
+
+// subjectOf returns the subject of a deployment's revision, or "" if the commit cannot be read. It reads the commit
+// only if the view, which may be nil, lacks the subject.
+func subjectOf(src signing.Source, view *verified.View, deployment string, revision signing.Hash) string {
+	if view != nil {
+		if known := view.Deployments[deployment].Find(revision); known != nil && known.Subject != "" {
+			return known.Subject
+		}
+	}
+	commit, err := signing.ReadCommit(src, revision)
+	if err != nil {
+		return ""
+	}
+	return cluster.TextOf(commit).Subject
 }
 
 // compileForDisplay compiles a deployment as of a past commit. It checks no signatures and no
