@@ -50,7 +50,7 @@ func (t editsTask) review(ctx context.Context, s *reviewSession) (err error) {
 	if s.sign {
 		localgit.FastForward(ctx, s.repo.Dir)
 	}
-	s.key = s.repo.ConfiguredKey(ctx)
+	s.key, s.repeatAnswer = s.repo.ConfiguredKey(ctx), s.unattended
 	e := &editsReview{session: s, workspace: workspace{repo: s.repo}, message: t.message}
 	if err := e.refresh(ctx); err != nil {
 		return err

@@ -70,7 +70,6 @@ func TestEditsAreSignedPushedAndAwaited(t *testing.T) {
 	wantParts(t, m.Run("y\n", "audit review ."), "+      A: a1", "add --sign", "!Pushed")
 	wantParts(t, m.Run("n\n", signEdits), "error: nothing was signed")
 	out := m.Type(signEdits + " -m 'Change A'")
-	t.Log(out)
 	wantParts(t, out, "+      A: a1", "File deployments/README (new file)", "+notes",
 		"shop starts with 1 approval (alice)", "Pushed", "shop  Synced  Healthy", "!error")
 	m.WantWaiting()
@@ -143,7 +142,6 @@ func TestEditsOnAProtectedBranch(t *testing.T) {
 	unprotect := protectMain(m)
 	m.Sh(editA)
 	out := m.Type(signEdits)
-	t.Log(out)
 	wantParts(t, out, "refuses a push to main", "to the branch jaco/", "Pushed the tag", "bob or carol runs", "!\nerror")
 	m.WantClean()
 
@@ -164,13 +162,26 @@ func TestEditsOnAFeatureBranch(t *testing.T) {
 	wantParts(t, onOrigin(m, clitest.ShopFile), "a0")
 	wantParts(t, m.Sh("git show HEAD"), "+      A: a1")
 	m.WantClean()
+
+	m.Sh("sed -i s/b0/b1/ " + clitest.ShopFile)
+	refusal := m.Type(signEdits)
+	m.Sh("git commit -qam More && git push -q origin fix")
+	wantParts(t, m.Obey(refusal), "+      B: b1", "Pushed the tag")
+}
+
+func TestRevertIsSignedLikeOtherEdits(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(1))
+	m.Edit(clitest.ShopFile, "s/a0/a1/").Push()
+	m.Sh("git revert --no-commit HEAD")
+	wantParts(t, m.Type(signEdits), "+      A: a0", "Pushed")
+	wantParts(t, m.Sh("git status"), "!reverting", "nothing to commit")
 }
 
 func TestPolicyGetsItsVersionAndItsOwnCommit(t *testing.T) {
 	m := newEditingTeam(t, "rules: [{paths: ['deployments/**']}]\n")
 	m.As("root").Sh("echo '    privileged: true' >> " + clitest.ShopFile + " && echo 'allow: [{deployment: shop, privileges: [privileged]}]' >> trust.yaml")
-	out := m.Type(signEdits)
-	t.Log(out)
+	defer m.Deploy()()
+	out := m.Run("y\n", signEdits) // one piped answer applies to both commits
 	wantParts(t, out, "+version: 2", "Version 2 of the trust policy is in force", "shop  Synced  Healthy", "!error")
 	wantParts(t, m.Sh("git show --stat HEAD~"), "trust.yaml", "!compose.yaml")
 	m.WantClean()
@@ -198,7 +209,6 @@ func TestSecretsWaitForThePolicy(t *testing.T) {
 	const file = "deployments/shop/app.sops.env"
 	dave := clitest.SSHRecipient(m.Keys["dave"].Public)
 	out := m.Type("bootstrap signer add dave " + m.PublicKeyFile("dave") + " --sign")
-	t.Log(out)
 	wantParts(t, out, "Next, bob runs: jaco audit review --sign", "Your other edits stay in this clone", "!error")
 	wantParts(t, m.Type(signEdits), "has readers that the trust policy in force lacks: dave", "!Pushed")
 	wantParts(t, onOrigin(m, file), "!"+dave)
@@ -228,7 +238,6 @@ func TestRemovalAsksForTheValuesThatThePersonKnows(t *testing.T) {
 		return ""
 	}}
 	out := m.AtTerminal(t.Context(), person, strings.Fields("bootstrap signer remove dave --sign")...)
-	t.Log(out)
 	before, _, _ := strings.Cut(out, "New value of shop/app.sops.env DB")
 	wantParts(t, before, "password of shop/db", "first change the password in the database")
 	wantParts(t, out, "jaco bootstrap secret deployments/shop/root.sops.txt\n", "!app.sops.env OTHER\n", "!error")
@@ -244,7 +253,6 @@ func TestNewEnvironmentsGetTheirSecretsAndTheAuthorsApproval(t *testing.T) {
 	m.As("bob").Type("audit review --sign")
 
 	out := m.As("root").Type("bootstrap environment add shop staging --sign")
-	t.Log(out)
 	wantParts(t, out, "Value of shop/env/staging/app.sops.env DB", "Value of shop/env/staging/users.sops.txt",
 		"All files of shop@staging", "!no longer backed up", "Pushed the tag", "Next, ", "!error")
 	wantParts(t, m.As("root").Type("audit review --sign"), "You have signed", "![y/N]", "!error")

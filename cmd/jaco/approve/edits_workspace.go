@@ -89,11 +89,15 @@ func (w *workspace) head(ctx context.Context) (signing.Hash, error) {
 	if err != nil {
 		return head, fmt.Errorf("HEAD and %s have no common history in this clone", w.branch.Revision)
 	}
-	if fork != head { // their messages may have trailers, which a review does not show
-		return head, cli.WithHint(fmt.Errorf("this clone has commits that %s lacks", w.branch.Revision),
-			"Push them with `git push`. To turn them into edits instead, run: git reset --soft "+fork.Short())
+	if fork == head {
+		return head, nil
 	}
-	return head, nil
+	// The messages of these commits may have trailers, which a review does not show.
+	hint := "Push them with `git push`. To turn them into edits instead, run: git reset --soft " + fork.Short()
+	if w.featureBranch(ctx) != "" {
+		hint = "Commit and push further edits of this branch with git. To approve the result, run: jaco audit review --head HEAD --sign"
+	}
+	return head, cli.WithHint(fmt.Errorf("this clone has commits that %s lacks", w.branch.Revision), hint)
 }
 
 // featureBranch returns the branch that is checked out, or "" for the deployed branch.

@@ -58,7 +58,7 @@ func TestReviewListsAWaitingRelease(t *testing.T) {
 	m.As("alice").Run("y\n", releaseToProd+" --sign")
 	m.Stage("b")
 	const proposed = "shop@prod: a release is approved by alice, but has not reached the branch"
-	wantParts(t, m.Run("", "status"), proposed, "run: jaco audit review shop@prod")
+	wantParts(t, m.Run("", "status"), proposed, "run: jaco audit review --sign")
 	wantParts(t, m.Run("", "status shop@staging"), "!a release")
 	wantParts(t, m.As("alice").Run("", "audit review"), proposed, "!waits for you")
 	wantParts(t, m.As("erin").Run("", "audit review"), proposed, "!waits for you") // she may not approve production

@@ -38,7 +38,6 @@ func TestOneListHasChangesReleasesAndCommands(t *testing.T) {
 		return "y"
 	}}
 	out = m.As("bob").AtTerminal(t.Context(), person, "audit", "review", "--sign")
-	t.Log(out)
 	wantParts(t, strings.Join(questions, "\n"), "Approve this change of blog", "Release this to shop@prod", "command")
 	wantParts(t, out, "blog  Synced  Healthy", "shop@prod  Synced  Healthy", "!error")
 	wantParts(t, m.ApprovedImages("prod"), "v2")

@@ -107,7 +107,12 @@ func Checkout(ctx context.Context, dir string, from Commit, to signing.Hash) err
 	if _, err := Output(ctx, dir, "read-tree", "-m", "-u", local.String(), to.String()); err != nil {
 		return err
 	}
-	_, err = Output(ctx, dir, "update-ref", "-m", "jaco audit review", "HEAD", to.String(), head.String())
+	if _, err := Output(ctx, dir, "update-ref", "-m", "jaco audit review", "HEAD", to.String(), head.String()); err != nil {
+		return err
+	}
+	if _, absent := ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", "REVERT_HEAD"); absent == nil {
+		_, err = Output(ctx, dir, "revert", "--quit") // like git commit, end "git revert --no-commit"
+	}
 	return err
 }
 

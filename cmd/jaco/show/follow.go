@@ -33,7 +33,8 @@ func FollowRollouts(ctx context.Context, client *rpc.Client, deployments []strin
 		t := cli.Target{Deployment: name}
 		st, outcome, err := watchOutcome(ctx, client, head, "", t, retry, progress)
 		if err != nil {
-			return cli.TimeoutError(ctx, err, defaultWaitTimeout, retry.Explain(outcome.message))
+			return cli.WithHint(cli.TimeoutError(ctx, err, defaultWaitTimeout, retry.Explain(outcome.message)),
+				"The rollout goes on. To keep waiting, run: jaco status "+name+" --wait --timeout 1h")
 		}
 		d, err := cli.SelectTarget(st, t)
 		switch {
