@@ -107,6 +107,8 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 		folders: map[string]string{}, mountBackups: map[string]mountBackup{}, folderData: map[string]string{},
 		noNodeChecks:   options.NoNodeChecks && !options.Ungated,
 		noCheckTargets: options.NoCheckTargets && !options.Ungated,
+		ignoresReaders: options.IgnoreReaders,
+		keptDigests:    options.KeptDigests,
 	}
 	if b.project = load(c.name, tree, b.rep); b.project == nil {
 		return nil, rep.err()
@@ -245,6 +247,8 @@ type builder struct {
 	mountBackups   map[string]mountBackup
 	noNodeChecks   bool // see Options.NoNodeChecks
 	noCheckTargets bool // see Options.NoCheckTargets
+	ignoresReaders bool // see Options.IgnoreReaders
+	keptDigests    KeptDigests
 
 	secretChecks *secretChecker
 	routeSecrets routeSecretChecker
@@ -290,7 +294,12 @@ func (b *builder) deployment() *Deployment {
 		s := &d.Services[i]
 		separateSecretFields(b.secretChecks, s.Name, &s.Container)
 		b.secretChecks.limitSecrets(s.Name, &s.Container)
-		s.SpecHash = specHash(d, &s.Container)
+	}
+	if b.ignoresReaders {
+		ignoreReaders(d, b.keptDigests)
+	}
+	for i := range d.Services {
+		d.Services[i].SpecHash = specHash(d, &d.Services[i].Container)
 	}
 	b.checkFixedAddresses(d)
 	b.reportOtherTemplates()

@@ -253,8 +253,15 @@ func routeChanges(old, new *Deployment) map[string][]string {
 
 // sameSecrets reports whether two revisions have the same certificate and password file for a route.
 func sameSecrets(old, new *Deployment, r *Route) bool {
-	return reflect.DeepEqual(old.RouteSecret(r.TLS.Secret), new.RouteSecret(r.TLS.Secret)) &&
-		(r.Auth == nil || reflect.DeepEqual(old.PasswordFile(r.Auth.Basic), new.PasswordFile(r.Auth.Basic)))
+	return sameRouteSecret(old.RouteSecret(r.TLS.Secret), new.RouteSecret(r.TLS.Secret)) &&
+		(r.Auth == nil || sameRouteSecret(old.PasswordFile(r.Auth.Basic), new.PasswordFile(r.Auth.Basic)))
+}
+
+func sameRouteSecret(a, b *RouteSecret) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.File.Path == b.File.Path && slices.Equal(a.File.digest(), b.File.digest())
 }
 
 // sameRoute reports whether two routes are equal, ignoring File and Line.

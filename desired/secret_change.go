@@ -18,6 +18,7 @@ func withoutCiphertexts(c Container) *Container {
 	for i := range c.Secrets {
 		s := &c.Secrets[i]
 		s.File.Data = ""
+		s.File.Digest = ""
 		if s.Value != nil {
 			s.Value = new(withoutDigests(*s.Value))
 		}
@@ -25,6 +26,7 @@ func withoutCiphertexts(c Container) *Container {
 	c.SecretEnvironment = slices.Clone(c.SecretEnvironment)
 	for i := range c.SecretEnvironment {
 		c.SecretEnvironment[i].File.Data = ""
+		c.SecretEnvironment[i].File.Digest = ""
 	}
 	fields := &c.SecretFields
 	for _, command := range []*SecretCommand{&fields.Command, &fields.Entrypoint, &fields.Healthcheck} {

@@ -2,7 +2,6 @@ package desired
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"path"
 	"regexp"
 	"slices"
@@ -179,9 +178,8 @@ func secretEnvironmentFields(s *SecretEnvironment) (f encodedFields) {
 }
 
 func encryptedFields(e *EncryptedFile) (f encodedFields) {
-	digest := sha256.Sum256([]byte(e.Data))
 	f.text("path", cmp.Or(e.SharedPath, e.Path))
-	f.add("ciphertext", digest[:])
+	f.add("ciphertext", e.digest())
 	return f
 }
 

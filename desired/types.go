@@ -34,6 +34,9 @@ type Deployment struct {
 	Project string `json:"-"`
 	// Legacy is the Options.Legacy that the deployment was compiled with.
 	Legacy bool `json:"-"`
+	// IgnoresReaders and KeptDigests are the Options.IgnoreReaders and Options.KeptDigests of the compilation.
+	IgnoresReaders bool        `json:"-"`
+	KeptDigests    KeptDigests `json:"-"`
 	// SharedTags holds the assignments of ImagesFile if the deployment also reads it as an env file.
 	SharedTags map[string]string `json:"-"`
 	// Replaces names a Compose project or Swarm stack. No replica starts on a node until that project is gone from it.
@@ -318,6 +321,8 @@ type EncryptedFile struct {
 	// SharedPath is set if the file is in an environment's folder. It is the path that the file
 	// would have among the shared files. The spec hash uses it, so moving the file restarts nothing.
 	SharedPath string `json:",omitempty"`
+	// Digest holds the bytes that stand for Data in the spec hash. It is set only with Options.IgnoreReaders.
+	Digest string `json:"-"`
 }
 
 // Secret is an encrypted file or variable that is decrypted and mounted in a container.

@@ -27,7 +27,8 @@ const (
 	// RulesRelease7 adds Signer.Images, and tags that list approvals. The withdrawn digest under another tag no longer
 	// ends a requested rollback.
 	RulesRelease7
-	// RulesRelease8 adds Trust.DowngradeApprovals, and the fields host and scheme of x-jaco-healthcheck.
+	// RulesRelease8 adds Trust.DowngradeApprovals, and the fields host and scheme of x-jaco-healthcheck. The spec hashes
+	// of a revision that it accepts ignore the readers of secrets.
 	RulesRelease8
 )
 

@@ -64,6 +64,9 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, isPendi
 	if accepted != nil {
 		state.Target = hashText(accepted.Revision)
 		state.Signers = append(state.Signers, signersOf(accepted)...)
+		if accepted.Desired != nil {
+			state.KeptDigests = string(accepted.Desired.KeptDigests)
+		}
 		if len(in.View.Environments) > 0 {
 			state.UnfitImages = unfitImages(accepted, recorded)
 		}

@@ -84,12 +84,12 @@ func NewDraft(files fs.FS, name, folder, environment string) Draft {
 
 // Compile compiles the draft as a node compiles a new revision, but checks no privileges.
 func (d Draft) Compile() (*desired.Deployment, error) {
-	return d.compile(desired.Options{Ungated: true, Strict: true})
+	return d.compile(desired.Options{Ungated: true, Strict: true, IgnoreReaders: true})
 }
 
 // CompileWithProxyLabels is like Compile, but keeps the labels of other proxies; see desired.Options.KeepProxyLabels.
 func (d Draft) CompileWithProxyLabels() (*desired.Deployment, error) {
-	return d.compile(desired.Options{Ungated: true, Strict: true, KeepProxyLabels: true})
+	return d.compile(desired.Options{Ungated: true, Strict: true, IgnoreReaders: true, KeepProxyLabels: true})
 }
 
 // Config returns the draft's merged compose files; see desired.MergedConfig.
@@ -137,15 +137,17 @@ type Standalone struct {
 	OnCluster *desired.Deployment
 }
 
-// Standalone compiles the revision under the current and the legacy rules, as far as they accept it. The spec hash of
+// Standalone compiles the revision under the current and the earlier rules, as far as they accept it. The spec hash of
 // a replica shows which of the results the cluster runs.
-func (r Running) Standalone() (results []Standalone, err error) {
-	for _, legacy := range []bool{true, false} {
+func (r Running) Standalone(kept desired.KeptDigests) (results []Standalone, err error) {
+	for _, options := range []desired.Options{{Legacy: true}, {}, {IgnoreReaders: true, KeptDigests: kept}} {
 		var s Standalone
-		if s.OnCluster, err = r.compile(desired.Options{Ungated: true, Legacy: legacy}); err != nil {
+		options.Ungated = true
+		if s.OnCluster, err = r.compile(options); err != nil {
 			continue
 		}
-		if s.Deployment, err = r.compile(desired.Options{Ungated: true, Legacy: legacy, KeepProxyLabels: true}); err == nil {
+		options.KeepProxyLabels = true
+		if s.Deployment, err = r.compile(options); err == nil {
 			results = slices.Insert(results, 0, s)
 		}
 	}

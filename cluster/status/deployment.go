@@ -57,6 +57,8 @@ type Deployment struct {
 	AwaitsPerson bool `json:"awaits_person,omitempty"`
 	// KeptServices lists the services that a rollback has left on a newer revision, to protect their data.
 	KeptServices []string `json:"kept_services,omitempty"`
+	// KeptDigests is desired.Deployment.KeptDigests of Target. A client needs it to compute the spec hashes of the replicas.
+	KeptDigests string `json:"kept_digests,omitempty"`
 	// DataWaits lists the reasons why services cannot start on their data, with the remedies.
 	DataWaits []verified.Verdict `json:"data_waits,omitempty"`
 	// Warnings lists the warnings that concern the deployment's data, images or ingress nodes.

@@ -273,5 +273,11 @@ func checkReturningVolumes(now, back *desired.Deployment, volumes []cluster.Volu
 }
 
 func isSubset(some, all []desired.EncryptedFile) bool {
-	return !slices.ContainsFunc(some, func(f desired.EncryptedFile) bool { return !slices.Contains(all, f) })
+	for _, file := range some {
+		isSame := func(other desired.EncryptedFile) bool { return other.Path == file.Path && other.Data == file.Data }
+		if !slices.ContainsFunc(all, isSame) {
+			return false
+		}
+	}
+	return true
 }

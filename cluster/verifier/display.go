@@ -25,7 +25,7 @@ func (v *Verifier) Revisions(ctx context.Context, query history.Query) *history.
 // privileges, so the result must never run. If the commit has no valid version of the deployment,
 // compileForDisplay returns nil without an error.
 func (v *Verifier) compileForDisplay(src signing.Source, deployment string, commit signing.Hash) (*desired.Deployment, error) {
-	key := contentKey{unit: deployment}
+	key := contentKey{unit: deployment, ignoresReaders: true}
 	key.folder, key.environment = v.View().Locate(deployment)
 	var err error
 	key.tree, err = signing.ContentAt(src, commit, key.folder, key.environment)

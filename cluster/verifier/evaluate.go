@@ -90,6 +90,9 @@ type contentKey struct {
 
 	folder, environment string // see signing.Unit
 	legacy              bool   // see desired.Options.Legacy
+
+	ignoresReaders bool // see desired.Options.IgnoreReaders
+	kept           desired.KeptDigests
 }
 
 // under returns the key of the same content when it is accepted under the given rules.
@@ -98,13 +101,22 @@ func (k contentKey) under(rules signing.Rules) contentKey {
 	return k
 }
 
+// keeping returns the key of a revision that may run under the given rules, with the spec hashes of its replicas.
+func (k contentKey) keeping(rules signing.Rules, kept desired.KeptDigests) contentKey {
+	k.ignoresReaders = rules >= signing.RulesRelease8
+	k.kept = kept
+	return k.under(rules)
+}
+
 // unitKey returns the key of a unit's approved content.
 func unitKey(name string, u signing.Unit) contentKey {
 	return contentKey{unit: name, tree: u.Tree, folder: u.Folder, environment: u.Environment}
 }
 
 // key returns the key of the revision's content.
-func (p *Pin) key(name string) contentKey { return unitKey(name, p.unit()).under(p.Rules) }
+func (p *Pin) key(name string) contentKey {
+	return unitKey(name, p.unit()).keeping(p.Rules, p.KeptDigests)
+}
 
 // compiled is the result of compiling one unit's content.
 type compiled struct {
@@ -180,14 +192,16 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 	}
 	e.applyReapprovals()
 	results := map[string]*compiled{}
+	kept := map[string]desired.KeptDigests{}
 	for _, name := range e.candidates() {
 		unit, exists := e.Verdict.Position.Units[name]
 		if !exists || unit.Tree.IsZero() {
 			delete(e.Units, name)
 			continue
 		}
+		kept[name] = e.Units[name].nextKeptDigests(name, e.Rules, cache)
 		// A revision that was refused because of a conflict is checked again with every claim.
-		key, policy := unitKey(name, unit).under(e.Rules), e.policyDigest()
+		key, policy := unitKey(name, unit).keeping(e.Rules, kept[name]), e.policyDigest()
 		result := cache(key)
 		if result == nil || policy == "" || result.policy != policy {
 			var err error
@@ -230,6 +244,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		}
 		pin := &Pin{Revision: unit.Revision, Tree: unit.Tree, Signers: unit.Signers, TrustVersion: e.Trust.Version, At: unit.At, Grounds: unit.Grounds}
 		pin.Folder, pin.Environment, pin.Promotion = unit.Folder, unit.Environment, unit.Promotion
+		pin.KeptDigests = kept[name]
 		if pin.RequestedAt = e.requestedAt(src, unit); e.Rules >= signing.RulesChanges {
 			pin.Rules = e.Rules
 		}
@@ -303,6 +318,8 @@ func compileUnit(src signing.Source, key contentKey, gate desired.Options) (*com
 	watched := &errorRecordingSource{Source: src}
 	result := &compiled{}
 	gate.Legacy = key.legacy
+	gate.IgnoreReaders = key.ignoresReaders
+	gate.KeptDigests = key.kept
 	if name == signing.ClusterUnit {
 		data, err := signing.ReadObject(watched, tree, signing.BlobObject)
 		if errors.Is(err, signing.ErrOversized) {

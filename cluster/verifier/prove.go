@@ -36,6 +36,9 @@ func (v *Verifier) Prove(ctx context.Context, deployment, service string, revisi
 		deployment: deployment, service: cluster.DeclaredService(service), revision: revision, specHash: specHash,
 	}
 	record := v.Record()
+	if active := record.Units[deployment].Active; active != nil {
+		p.kept = active.KeptDigests
+	}
 	proof, err := p.fromPins(&record)
 	if err == nil && proof == nil {
 		err = v.replayClaims(ctx, p.objects, func(claim cluster.Claim, position signing.Position) (done bool, err error) {
@@ -57,6 +60,7 @@ type prover struct {
 	objects                       *cluster.Evidence
 	deployment, service, specHash string
 	revision                      signing.Hash
+	kept                          desired.KeptDigests // the same for all revisions that ignore readers
 }
 
 // fromPins looks among the revisions that may run.
@@ -92,20 +96,21 @@ func (p *prover) fromClaim(claim cluster.Claim, position signing.Position) (*Pro
 	if err != nil {
 		return nil, err
 	}
-	if matches, err := p.compilesToEitherSpec(unitKey(p.deployment, unit)); err != nil || !matches {
+	if matches, err := p.compilesUnderAnyRules(unitKey(p.deployment, unit)); err != nil || !matches {
 		return nil, err
 	}
 	return &Proof{proof.ProofAnchor, unit.Signers, trust.Version, claim.Number, unit.Promotion}, nil
 }
 
-// compilesToEitherSpec also tries desired.Options.Legacy. A revision may have been activated by a later claim than
-// the claim that approved it, so the rules of that claim do not decide.
-func (p *prover) compilesToEitherSpec(key contentKey) (bool, error) {
-	if matches, err := p.compilesToSpec(key); matches || err != nil {
-		return matches, err
+// compilesUnderAnyRules tries each version of the rules that gives other spec hashes. A revision may have been activated
+// by a later claim than the claim that approved it, so the rules of that claim do not decide.
+func (p *prover) compilesUnderAnyRules(key contentKey) (bool, error) {
+	for _, rules := range []signing.Rules{signing.RulesRelease8, signing.RulesChanges, signing.RulesWholeFile} {
+		if matches, err := p.compilesToSpec(key.keeping(rules, p.kept)); matches || err != nil {
+			return matches, err
+		}
 	}
-	key.legacy = true
-	return p.compilesToSpec(key)
+	return false, nil
 }
 
 func (p *prover) compilesToSpec(key contentKey) (bool, error) {

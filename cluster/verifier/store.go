@@ -183,6 +183,8 @@ type Pin struct {
 	StaleRestores []string `json:"stale_restores,omitempty"`
 	// Signed is verified.Accepted.Signed.
 	Signed verified.SignatureTimes `json:"signed,omitzero"`
+	// KeptDigests is desired.Deployment.KeptDigests. It is set from signing.RulesRelease8 on.
+	KeptDigests desired.KeptDigests `json:"kept_digests,omitempty"`
 	// Displaced is set for a preview that is stopped because another deployment has taken its port or domain. It is set
 	// from signing.RulesRelease7 on.
 	Displaced bool `json:"displaced,omitempty"`

@@ -50,7 +50,9 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 				Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != "", Grantable: unit.Invalid.Grantable,
 			}
 			accepted.Unstarted = verified.Unstarted{Approvals: approvalsSince(unit.Active, record.Position.Units[name]), Lapsed: unit.Invalid.Lapsed}
-			if key := unitKey(name, record.Position.Units[name]); known[key] == nil { // only RulesChanges reuses this entry
+			kept := unit.nextKeptDigests(name, record.Rules, v.cache(fresh))
+			key := unitKey(name, record.Position.Units[name]).keeping(record.Rules, kept)
+			if known[key] == nil && !key.legacy { // only RulesChanges reuses this entry
 				known[key] = v.cache(fresh)(key) // nil unless the revision compiled
 			}
 		}

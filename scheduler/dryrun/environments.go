@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -64,6 +65,11 @@ func (p *planner) checkTotalSize() error {
 
 // compileUnit compiles the content of a deployment.
 func (p *planner) compileUnit(name string, u signing.Unit, options desired.Options) (*desired.Deployment, error) {
+	if p.verifyOptions().Rules >= signing.RulesRelease8 {
+		revisions := slices.Collect(p.accepted(name).Revisions())
+		options.IgnoreReaders = true
+		options.KeptDigests = desired.KeptDigestsAfter(revisions[:min(len(revisions), verified.RecentRevisions)]...)
+	}
 	return claimcheck.Compile(signing.NewTreeFS(p.source, u.Tree), name, u, options)
 }
 

@@ -45,7 +45,7 @@ type compiler struct {
 	compiled   map[string][]*revision
 }
 
-// compile returns a commit's deployment under the current and the legacy rules, as far as they accept it.
+// compile returns a commit's deployment under the current and the earlier rules, as far as they accept it.
 func (c *compiler) compile(commit string) ([]*revision, error) {
 	if known := c.compiled[commit]; known != nil {
 		return known, nil
@@ -54,7 +54,7 @@ func (c *compiler) compile(commit string) ([]*revision, error) {
 	if err != nil {
 		return nil, err
 	}
-	results, err := running.Standalone()
+	results, err := running.Standalone(desired.KeptDigests(c.deployment.KeptDigests))
 	if err != nil {
 		return nil, fmt.Errorf("compile revision %.12s: %w", commit, err)
 	}

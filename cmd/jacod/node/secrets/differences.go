@@ -21,8 +21,8 @@ const (
 )
 
 // DifferenceFinder finds the encrypted files that give a container other values than their plain form
-// would. It runs on the leader when the status is requested, and decrypts each revision once. It keeps
-// only the warnings. The zero value is ready to use.
+// would, or that their deployment cannot decrypt. It runs on the leader when the status is requested, and decrypts each
+// revision once. It keeps only the warnings. The zero value is ready to use.
 type DifferenceFinder struct {
 	mu    sync.Mutex // guards the fields below
 	known map[string]checkedRevision
@@ -82,15 +82,28 @@ func (f *DifferenceFinder) check(name string, revision *desired.Deployment, deri
 		return known.notes
 	}
 	deriveOnce, complete := sync.OnceValues(func() (*identity.UnitKey, error) { return derive(name) }), true
-	notes := revision.EncryptedDifferences(func(file *desired.EncryptedFile) *sops.Plaintext {
+	var unreadable []desired.Note
+	decrypt := func(file *desired.EncryptedFile) *sops.Plaintext {
 		key, err := deriveOnce()
 		if err != nil {
 			complete = false
 			return nil
 		}
-		plain, _ := agent.Decrypt(key, name, file) // the replica reports the error
+		plain, err := agent.Decrypt(key, name, file)
+		isReported := slices.ContainsFunc(unreadable, func(n desired.Note) bool { return n.File == file.Path })
+		if err != nil && !isReported {
+			unreadable = append(unreadable, desired.Note{File: file.Path, Message: "new replicas cannot start: " + err.Error()})
+		}
 		return plain
-	})
+	}
+	notes := revision.EncryptedDifferences(decrypt)
+	// A change of readers replaces no replica, so no rollout shows that the deployment has lost its access.
+	for i := range revision.Services {
+		for _, file := range revision.Services[i].EncryptedFiles() {
+			decrypt(&file)
+		}
+	}
+	notes = slices.Concat(unreadable, notes)
 	if complete {
 		f.known[name] = checkedRevision{revision, notes}
 	} else {

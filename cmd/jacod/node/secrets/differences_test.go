@@ -81,6 +81,17 @@ func (f *sopsFolder) differences() []liveness.FileWarning {
 	})["shop"]
 }
 
+func TestWarnsIfDeploymentIsNoReader(t *testing.T) {
+	f := newSOPSFolder(t, "secrets: [token]\nsecrets: {token: {file: token.sops.txt}}", "")
+	f.encrypt("token.sops.txt", "sample")
+	f.wantDifferences("")
+	f.key = rig.Must[*identity.UnitKey](t)(identity.DeriveUnitKey(bytes.Repeat([]byte{1}, identity.UnitSecretBytes), "blog"))
+	warnings := f.differences()
+	if len(warnings) != 1 || !strings.Contains(warnings[0].Message, "new replicas cannot start: the file is not encrypted to") {
+		t.Errorf("warnings %q", warnings)
+	}
+}
+
 func (f *sopsFolder) wantDifferences(names string) {
 	f.t.Helper()
 	warnings := f.differences()
