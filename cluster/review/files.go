@@ -24,6 +24,9 @@ type File struct {
 	Diff string `json:"diff"`
 	// ShortDiff is Diff with placeholders for ciphertext. It is set only for an encrypted file.
 	ShortDiff string `json:"-"`
+	// Summary names the changed values and readers of an encrypted file. It is set only if nothing else differs, and can
+	// then replace the diff.
+	Summary string `json:"-"`
 }
 
 // changedLines returns the added and removed lines of the diff.
@@ -33,7 +36,7 @@ func (f File) changedLines() []string {
 }
 
 // diffFile compares two versions of a file line by line, even if the file is binary.
-func diffFile(src signing.Source, change signing.FileChange) (File, error) {
+func diffFile(src signing.Source, change signing.FileChange, trust *signing.Trust) (File, error) {
 	file := File{Path: Printable(change.Path), Note: describeModes(change)}
 	before, errBefore := readFile(src, change.Old)
 	after, errAfter := readFile(src, change.New)
@@ -42,6 +45,10 @@ func diffFile(src signing.Source, change signing.FileChange) (File, error) {
 	}
 	file.Diff = hunks(before, after)
 	file.ShortDiff = hideCiphertext(src, change, file.Diff)
+	isEmpty := func(v signing.FileVersion, data []byte) bool { return !v.Content.IsZero() && len(data) == 0 }
+	if !isEmpty(change.Old, before) && !isEmpty(change.New, after) {
+		file.Summary = summarizeSecret(change.Path, before, after, trust)
+	}
 	return file, nil
 }
 

@@ -235,6 +235,9 @@ func (f *Forecast) outcomeOf(unit string, m merge, p *signing.Prediction) Outcom
 		o.State = Unchanged
 	default:
 		o.State, o.Have, o.Effect = Approved, append(o.Have, signerNames(state.Signers)...), effectOf(unit, v)
+		if o.Effect == "" && changesOnlyReaders(p.Source, unit, f.From.Units[unit], state) {
+			o.Effect = "is approved"
+		}
 		needsTags := v.TagApprovals > f.branch.Verdict.TagApprovals
 		if err := f.checkDeployment(p, p.Trust, unit); err != nil && slices.Contains(v.Approved, unit) {
 			o.State, o.Reason = Refused, oneLine(problemsOf(err)[:1].Error())

@@ -105,7 +105,7 @@ func OfMerge(proposed, merged *signing.Comparison, branchWaits bool, trust *sign
 
 func (r *Review) addContent(c *signing.Comparison, trust *signing.Trust) error {
 	for _, change := range c.Files {
-		file, err := diffFile(c.Source, change)
+		file, err := diffFile(c.Source, change, trust)
 		if err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func (r *Review) addContent(c *signing.Comparison, trust *signing.Trust) error {
 		return r.addClusterChanges(c)
 	}
 	r.addSecretsSummary(c, trust)
-	r.addDeploymentChanges(withDeployedName(c, trust))
+	r.addDeploymentChanges(withDeployedName(c, trust), trust)
 	return nil
 }
 
@@ -182,7 +182,7 @@ func withDeployedName(c *signing.Comparison, trust *signing.Trust) *signing.Comp
 	return &named
 }
 
-func (r *Review) addDeploymentChanges(c *signing.Comparison) {
+func (r *Review) addDeploymentChanges(c *signing.Comparison, trust *signing.Trust) {
 	oldFiles, newFiles := newInputs(c.Source, c.From.Tree), newInputs(c.Source, c.To.Tree)
 	after, err := compile(c, c.To, newFiles)
 	if err != nil {
@@ -210,7 +210,12 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison) {
 	for _, name := range slices.Sorted(maps.Keys(newFiles.read)) {
 		file := folderOf(c) + "/" + name
 		if _, used := oldFiles.read[name]; !used && !slices.ContainsFunc(c.Files, func(f signing.FileChange) bool { return f.Path == file }) {
-			r.Files = append(r.Files, File{Path: Printable(file), Note: "unchanged, but used for the first time", Diff: hunks(nil, newFiles.read[name])})
+			r.Files = append(r.Files, File{
+				Path:    Printable(file),
+				Note:    "unchanged, but used for the first time",
+				Diff:    hunks(nil, newFiles.read[name]),
+				Summary: summarizeSecret(file, nil, newFiles.read[name], trust),
+			})
 		}
 	}
 }
@@ -245,7 +250,7 @@ func compile(c *signing.Comparison, content signing.Content, files fs.FS) (*desi
 		return nil, nil
 	}
 	unit := signing.Unit{Folder: c.Folder, Environment: content.Environment}
-	return claimcheck.Compile(files, c.Unit, unit, desired.Options{Ungated: true, Strict: true})
+	return claimcheck.Compile(files, c.Unit, unit, desired.Options{Ungated: true, Strict: true, IgnoreReaders: true})
 }
 
 func folderOf(c *signing.Comparison) string { return "deployments/" + cmp.Or(c.Folder, c.Unit) }
@@ -257,6 +262,7 @@ func (r *Review) Public() *Review {
 	public.Files, public.Changes = slices.Clone(r.Files), slices.Clone(r.Changes)
 	for i := range public.Files {
 		public.Files[i].Diff, public.Files[i].ShortDiff = "", ""
+		public.Files[i].Summary = ""
 	}
 	for i := range public.Changes {
 		if c := &public.Changes[i]; c.Private {

@@ -7,10 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/readers"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
 )
+
+const recipientHint = "`jaco status recipient DEPLOYMENT` shows whether an age key is the deployment's own"
 
 // addSecretsSummary describes who gains or loses access to encrypted files, and which of their values change. Only the
 // policy in force names a new reader, because anyone can propose a policy.
@@ -37,6 +41,20 @@ func (r *Review) addSecretsSummary(c *signing.Comparison, trust *signing.Trust) 
 		}
 	}
 	r.Summary = slices.Concat(r.Summary, accessSentences(gained, "can now read"), accessSentences(lost, "can no longer read"), values)
+}
+
+// changesOnlyReaders reports whether the encrypted files of a deployment differ, but no service changes.
+func changesOnlyReaders(src signing.Source, name string, from, to signing.Unit) bool {
+	if from.Tree.IsZero() {
+		return false
+	}
+	options := desired.Options{Ungated: true, Strict: true, IgnoreReaders: true}
+	after, err := claimcheck.Compile(signing.NewTreeFS(src, to.Tree), name, to, options)
+	if err != nil || len(after.EncryptedFiles()) == 0 {
+		return false
+	}
+	before, err := claimcheck.Compile(signing.NewTreeFS(src, from.Tree), name, from, options)
+	return err == nil && !slices.Equal(before.EncryptedFiles(), after.EncryptedFiles()) && len(desired.Diff(before, after)) == 0
 }
 
 // parseEncrypted returns nil unless the version exists and is a SOPS file.
@@ -74,7 +92,7 @@ func (r *Review) addNewSecret(name string, file *sops.File, trust *signing.Trust
 	slices.Sort(names)
 	r.Summary = append(r.Summary, fmt.Sprintf("%s can read the new file %s", joinWithAnd(slices.Compact(names)), name))
 	if ageKeys > 0 {
-		r.Summary = append(r.Summary, "`jaco status recipient DEPLOYMENT` shows whether an age key is the deployment's own")
+		r.Summary = append(r.Summary, recipientHint)
 	}
 	deployments := 1
 	if trust != nil && !strings.Contains(name, "/env/") {

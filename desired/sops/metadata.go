@@ -24,6 +24,7 @@ type metadata struct {
 	hasOtherKeys bool
 	mac          string
 	lastModified time.Time
+	version      string // of the program that wrote the file
 	// onlyEncrypted excludes unencrypted values from the MAC.
 	onlyEncrypted bool
 	encrypts      func(path []string) bool
@@ -64,6 +65,7 @@ func readMetadata(raw branch) (metadata, error) {
 		case "kms", "gcp_kms", "hckms", "azure_kv", "hc_vault", "pgp":
 			m.hasOtherKeys = m.hasOtherKeys || !empty(it.value)
 		case "version":
+			m.version, _ = it.value.(string)
 		default:
 			err = fmt.Errorf("%w: metadata %q", ErrUnsupported, it.key[:min(len(it.key), maxName)])
 		}

@@ -92,6 +92,7 @@ func (set sectionSet) lines(linesOf func(reviewSection) []string) []sharedItem[s
 // shownFile is a changed file as the terminal shows it.
 type shownFile struct {
 	path, note, diff string
+	summary          string // replaces the diff
 	isEncrypted      bool
 }
 
@@ -115,7 +116,10 @@ func (set sectionSet) files() []sharedItem[shownFile] {
 func shownFiles(s reviewSection) (files []shownFile) {
 	for _, f := range s.Files {
 		shown := shownFile{path: f.Path, note: review.Printable(f.Note), diff: f.Diff}
-		if f.ShortDiff != "" {
+		if f.Summary != "" {
+			shown.diff = ""
+			shown.summary = f.Summary
+		} else if f.ShortDiff != "" {
 			shown.diff, shown.isEncrypted = f.ShortDiff, true
 		}
 		files = append(files, shown)

@@ -43,6 +43,9 @@ func (p setPrinter) print() {
 			heading += " (" + f.item.note + ")"
 		}
 		fmt.Fprintf(p.out, "\n%s\n", terminal.Paint(heading, terminal.Bold, p.colours))
+		if f.item.summary != "" {
+			fmt.Fprintln(p.out, wrapLine(p.out, "  ", f.item.summary))
+		}
 		for line := range strings.Lines(f.item.diff) {
 			fmt.Fprintln(p.out, terminal.Paint(strings.TrimSuffix(line, "\n"), diffColours[line[0]], p.colours))
 		}

@@ -1,0 +1,97 @@
+package review
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/readers"
+	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// summarizeSecret returns File.Summary for two versions of a file. A version without data does not exist.
+func summarizeSecret(name string, oldData, newData []byte, trust *signing.Trust) string {
+	before := parseRegular(name, oldData)
+	after := parseRegular(name, newData)
+	if before == nil || after == nil {
+		return ""
+	}
+	values := describeValues(before, after)
+	if len(oldData) > 0 && len(newData) > 0 {
+		hasOnlyNewMAC := values == "" && !bytes.Equal(before.ValuesDigest(), after.ValuesDigest())
+		isReordered := !slices.Equal(commonKeys(before, after), commonKeys(after, before))
+		if hasOnlyNewMAC || isReordered || before.Version() != after.Version() {
+			return ""
+		}
+	}
+	var parts []string
+	if values != "" {
+		parts = append(parts, "values: "+values)
+	}
+	if gained := onlyIn(after, before); len(gained) > 0 {
+		parts = append(parts, "new readers: "+readerNames(gained, trust))
+	}
+	if lost := onlyIn(before, after); len(lost) > 0 {
+		parts = append(parts, "removed readers: "+readerNames(lost, trust))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// parseRegular is like sops.ParseRegular, but returns a file without values and readers if there is no data.
+func parseRegular(name string, data []byte) *sops.File {
+	if len(data) == 0 {
+		return &sops.File{}
+	}
+	return sops.ParseRegular(name, data)
+}
+
+// commonKeys returns the keys that both files have, in the order of a.
+func commonKeys(a, b *sops.File) []string {
+	others := b.Ciphertexts()
+	return slices.DeleteFunc(a.Keys(), func(key string) bool { return others[key] == "" })
+}
+
+// readerNames lists the signers who have the keys under the policy in force, followed by the other keys in full.
+func readerNames(keys []string, trust *signing.Trust) string {
+	var names, unknown []string
+	for _, key := range keys {
+		if signer := readers.Owner(trust, key); signer != nil {
+			names = append(names, signer.Name)
+		} else {
+			unknown = append(unknown, "the UNKNOWN key "+key)
+		}
+	}
+	slices.Sort(names)
+	return strings.Join(slices.Concat(slices.Compact(names), unknown), ", ")
+}
+
+// unnamedAgeKey matches the text that readerNames or readers.Name returns for an age key that no signer has.
+var unnamedAgeKey = regexp.MustCompile(`the (?:UNKNOWN )?key (age1[^\s,;]*)`)
+
+// HasUnnamedKeys reports whether the summaries mention an age key, which may be a deployment's.
+func (r *Review) HasUnnamedKeys() bool {
+	inFile := func(f File) bool { return unnamedAgeKey.MatchString(f.Summary) }
+	return slices.ContainsFunc(r.Summary, unnamedAgeKey.MatchString) || slices.ContainsFunc(r.Files, inFile)
+}
+
+// NameDeployments replaces the keys of deployments in the summaries with their names. The map must come from a cluster,
+// because anyone who can push could name a key in the repository.
+func (r *Review) NameDeployments(namesByKey map[string]string) {
+	rename := func(text string) string {
+		if name, found := namesByKey[unnamedAgeKey.FindStringSubmatch(text)[1]]; found {
+			return name
+		}
+		return text
+	}
+	for i, sentence := range r.Summary {
+		r.Summary[i] = unnamedAgeKey.ReplaceAllStringFunc(sentence, rename)
+	}
+	for i := range r.Files {
+		r.Files[i].Summary = unnamedAgeKey.ReplaceAllStringFunc(r.Files[i].Summary, rename)
+	}
+	if !r.HasUnnamedKeys() {
+		r.Summary = slices.DeleteFunc(r.Summary, func(sentence string) bool { return sentence == recipientHint })
+	}
+}
