@@ -33,6 +33,7 @@ func sampleRecord() *Record {
 			Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon,
 		}},
 		StaleRestores: []string{"jaco_shop_copy.latest"},
+		KeptDigests:   "01=02",
 		Promotion:     &signing.Promotion{Revision: signing.Hash{4}},
 		Standing:      &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true, Displaced: true,
 		Privileges: []string{"bind:/srv/**"}, HostRoots: map[string]string{"/srv/shop": "/srv"}}

@@ -399,3 +399,24 @@ func TestExportNamesTheOnlyNode(t *testing.T) {
 	_, report := f.load()
 	wantParts(t, report, "sh leave.sh stop node-1", "!every node", "!proxy")
 }
+
+func TestExportAfterANewReader(t *testing.T) {
+	for _, isUpgraded := range []bool{true, false} {
+		f := newExportFixture(t)
+		secret := f.newEncrypter()("a.sops.env", `{"A": "1"}`)
+		files := map[string]string{"compose.yaml": "services: {web: {image: web, env_file: a.sops.env}}\n", "a.sops.env": secret}
+		f.commit(files)
+		options := desired.Options{Ungated: true, IgnoreReaders: true}
+		if isUpgraded {
+			options.KeptDigests = desired.KeptDigestsAfter(f.compiled)
+		}
+		d := f.deploy(map[string]string{"a.sops.env": secret + "sops_age__list_9__map_enc=key\nsops_age__list_9__map_recipient=age1new\n"})
+		folder := os.DirFS(filepath.Join(f.clone, "deployments/shop"))
+		onCluster := rig.Must[*desired.Deployment](t)(desired.CompileWith(folder, "shop", "deployments/shop", options))
+		d.KeptDigests = string(options.KeptDigests)
+		d.Services[0].Replicas[0].SpecHash = onCluster.Services[0].SpecHash
+		if model, _ := f.load(); model.Services["web"].Environment["A"] != "1" {
+			t.Errorf("the export has %+v", model.Services["web"])
+		}
+	}
+}
