@@ -56,6 +56,12 @@ allow:
 
 func newFleet(t *testing.T) *fleet {
 	t.Helper()
+	return newFleetUnder(t, cluster.RulesOf(cluster.FormatNewest))
+}
+
+// newFleetUnder returns a fleet that was created by the release with the given rules.
+func newFleetUnder(t *testing.T, rules signing.Rules) *fleet {
+	t.Helper()
 	git := rig.StartGit(t)
 	f := &fleet{
 		t: t, objects: cluster.NewMemoryObjects(), now: time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC),
@@ -82,6 +88,12 @@ func newFleet(t *testing.T) *fleet {
 	f.load()
 	dir := filepath.Join(t.TempDir(), "trust")
 	if _, err := verifier.PinAnchor(dir, fleetID, f.objects, anchor); err != nil {
+		t.Fatal(err)
+	}
+	store := rig.Must[*verifier.Store](t)(verifier.OpenStore(dir))
+	record := rig.Must[*verifier.Record](t)(store.Load())
+	record.Rules = rules
+	if err := store.Save(record); err != nil {
 		t.Fatal(err)
 	}
 	f.verifier = rig.Must[*verifier.Verifier](t)(verifier.Open(verifier.Config{
