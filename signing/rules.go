@@ -29,6 +29,7 @@ const (
 	RulesRelease7
 	// RulesRelease8 adds Trust.DowngradeApprovals, and the fields host and scheme of x-jaco-healthcheck.
 	// A commit with an unknown header counts as unsigned, where earlier rules refuse it as malformed.
+	// The spec hashes of a revision that it accepts ignore the readers of secrets.
 	RulesRelease8
 )
 
