@@ -141,6 +141,6 @@ func Printable(line string) string {
 }
 
 // DiffFile returns the review of a file that belongs to no unit.
-func DiffFile(src signing.Source, change signing.FileChange) (File, error) {
-	return diffFile(src, change)
+func DiffFile(src signing.Source, change signing.FileChange, trust *signing.Trust) (File, error) {
+	return diffFile(src, change, trust)
 }

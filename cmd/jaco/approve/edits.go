@@ -215,6 +215,8 @@ func (e *editsReview) present(ctx context.Context, d *editsDraft) (isOnBranch bo
 			return false, cli.WithHint(fmt.Errorf("trust.yaml does not accept your key: %w", err), unknownKeyHint)
 		}
 	}
+	s.branch = d.branch
+	s.nameKeys(ctx, []reviewGroup{d.group})
 	if err := d.render(s.out); err != nil {
 		return false, err
 	}

@@ -177,7 +177,7 @@ func (d *editsDraft) render(out io.Writer) error {
 			continue
 		}
 		at := slices.IndexFunc(d.commit.Edits, func(edit localgit.Edit) bool { return edit.Path == old.Path })
-		f, err := review.DiffFile(d.branch.repo, signing.FileChange{Path: old.Path, Old: old.Version(), New: d.commit.Edits[at].Version()})
+		f, err := review.DiffFile(d.branch.repo, signing.FileChange{Path: old.Path, Old: old.Version(), New: d.commit.Edits[at].Version()}, d.branch.trust)
 		if err != nil {
 			return err
 		}

@@ -209,6 +209,7 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 		}
 		return nil, err
 	}
+	s.nameKeys(ctx, groups)
 	for _, g := range groups {
 		if len(g.tags) == 0 || g.tags[0].scope == "" {
 			renderReview(s.out, g.sections...)
