@@ -15,7 +15,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
-	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/secret"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/desired"
@@ -47,13 +46,13 @@ func (t editsTask) review(ctx context.Context, s *reviewSession) (err error) {
 	if s.repo.Dir, err = s.repo.Output(ctx, "rev-parse", "--show-toplevel"); err != nil {
 		return err
 	}
-	if s.sign {
-		localgit.FastForward(ctx, s.repo.Dir)
-	}
 	s.key, s.repeatAnswer = s.repo.ConfiguredKey(ctx), s.unattended
 	e := &editsReview{session: s, workspace: workspace{repo: s.repo}, message: t.message}
 	if err := e.refresh(ctx); err != nil {
 		return err
+	}
+	if s.sign {
+		e.workspace.catchUp(ctx)
 	}
 	hasPolicy, errPolicy := e.workspace.hasEdits(ctx, policyPaths)
 	hasOthers, errOthers := e.workspace.hasEdits(ctx, otherPaths)

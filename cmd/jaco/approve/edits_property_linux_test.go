@@ -109,6 +109,7 @@ func editWithInterference(t *testing.T, dice *rand.Rand, steps int, isRandom boo
 		t.Fatalf("dave can read a secret, but the policy in force lacks him:\n%s", shown)
 	}
 
+	shown = m.Type(signEdits)
 	for attempt := 0; !strings.Contains(shown, "Nothing to sign"); attempt++ {
 		if attempt == 4 {
 			t.Fatalf("the clone cannot continue:\n%s", shown)
@@ -122,6 +123,7 @@ func editWithInterference(t *testing.T, dice *rand.Rand, steps int, isRandom boo
 		shown = m.As("root").Type(signEdits)
 	}
 	m.WantWaiting()
+	m.WantClean()
 	final := onOrigin(m, clitest.ShopFile) + onOrigin(m, clitest.ShopImages) + onOrigin(m, secret)
 	wantParts(t, final, "A: a1", dave)
 	for party, change := range map[string]string{"bot": "TAG=2", "bob": "B: b1", "editor": "# saved later"} {

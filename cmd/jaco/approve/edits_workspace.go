@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -41,6 +42,21 @@ func (w *workspace) fetch(ctx context.Context, node *rpc.Position) (err error) {
 	w.repo.FetchApprovals(ctx, name)
 	w.branch, err = w.repo.Branch(ctx, "refs/remotes/origin/"+name)
 	return err
+}
+
+// catchUp moves the clone to the head of the deployed branch, unless that would touch a file with an unpushed edit. Unlike
+// git pull, it accepts edits that the branch already has, as it does after an interrupted push.
+func (w *workspace) catchUp(ctx context.Context) {
+	edits, err := w.edits(ctx, slices.Concat(policyPaths, otherPaths))
+	if err != nil || edits.local.Parent == w.branch.Commit || w.featureBranch(ctx) != "" {
+		return
+	}
+	pushed := edits.local
+	pushed.Edits = slices.DeleteFunc(pushed.Edits, func(local localgit.Edit) bool {
+		return slices.ContainsFunc(edits.onBranch, func(edit localgit.Edit) bool { return edit.Path == local.Path })
+	})
+	// The review also works in a clone that is behind.
+	_ = localgit.Checkout(context.WithoutCancel(ctx), w.repo.Dir, pushed, w.branch.Commit)
 }
 
 func (w *workspace) hasEdits(ctx context.Context, tops []string) (bool, error) {
