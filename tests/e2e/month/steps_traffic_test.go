@@ -68,7 +68,7 @@ func waitForSamples(m *month) {
 // printedCommand returns the command that a text prints for a purpose.
 func printedCommand(m *month, text, purpose string) string {
 	m.t.Helper()
-	match := regexp.MustCompile(purpose + ", run:\\s+([^`\n]+)").FindStringSubmatch(text)
+	match := regexp.MustCompile(purpose + ", run:\\s+`*([^`\n]+)").FindStringSubmatch(text)
 	if match == nil {
 		m.t.Fatalf("no command %q in:\n%s", purpose, text)
 	}
