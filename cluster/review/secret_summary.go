@@ -31,10 +31,11 @@ func summarizeSecret(name string, oldData, newData []byte, trust *signing.Trust)
 		parts = append(parts, "values: "+values)
 	}
 	if gained := onlyIn(after, before); len(gained) > 0 {
-		parts = append(parts, "new readers: "+readerNames(gained, trust))
+		parts = append(parts, "new readers: "+readerNames(gained, trust, "the UNKNOWN key "))
 	}
 	if lost := onlyIn(before, after); len(lost) > 0 {
-		parts = append(parts, "removed readers: "+readerNames(lost, trust))
+		// A removed colleague has already left the policy, and is no cause for alarm.
+		parts = append(parts, "removed readers: "+readerNames(lost, trust, "the key "))
 	}
 	return strings.Join(parts, "; ")
 }
@@ -54,13 +55,13 @@ func commonKeys(a, b *sops.File) []string {
 }
 
 // readerNames lists the signers who have the keys under the policy in force, followed by the other keys in full.
-func readerNames(keys []string, trust *signing.Trust) string {
+func readerNames(keys []string, trust *signing.Trust, unknownPrefix string) string {
 	var names, unknown []string
 	for _, key := range keys {
 		if signer := readers.Owner(trust, key); signer != nil {
 			names = append(names, signer.Name)
 		} else {
-			unknown = append(unknown, "the UNKNOWN key "+key)
+			unknown = append(unknown, unknownPrefix+key)
 		}
 	}
 	slices.Sort(names)

@@ -71,7 +71,7 @@ func TestSecretSummary(t *testing.T) {
 		v.want("", file, "values: added A, B and C; new readers: alice")
 		v.want(file, "", "values: removed A, B and C; removed readers: alice")
 		v.want(file, shared, "new readers: the UNKNOWN key "+shopKey)
-		v.want(shared, file, "removed readers: the UNKNOWN key "+shopKey)
+		v.want(shared, file, "removed readers: the key "+shopKey)
 		v.want(file, v.withValues(file, map[string]string{"A": "1", "B": "9", "D": "4"}, aliceKey), "values: added D; changed B; removed C")
 
 		for _, other := range []string{
