@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/fleet"
@@ -218,7 +219,8 @@ func (r *clusterReviewer) waiting(ctx context.Context) (groups []reviewGroup, er
 		if err != nil {
 			return nil, err
 		}
-		again.sections = append(again.sections, reviewSection{all, "All files of", " at " + c.Head.Short(), []string{string(o.Sync) + ": " + o.Reason}})
+		notes := strings.Split(string(o.Sync)+": "+o.Reason, "\n")
+		again.sections = append(again.sections, reviewSection{all, "All files of", " at " + c.Head.Short(), notes})
 		tag := approvalTag(c, c.Scope, reapprovalInfix)
 		tag.section = len(again.tags)
 		again.tags = append(again.tags, tag)
