@@ -46,5 +46,8 @@ func addSettings(text []byte, before *signing.Trust, class signing.Class, node *
 func printSettings(out io.Writer, added []scaffold.Setting) {
 	for _, setting := range added {
 		fmt.Fprintf(out, "trust.yaml now has `%s: %s`:\n  %s\n", setting.Name, setting.Value, setting.Effect)
+		if setting.Name == scaffold.DowngradeApprovals {
+			fmt.Fprintln(out, "  Releases of jaco before 0.8 cannot read this field, so first update jaco in your pipelines and on all computers.")
+		}
 	}
 }

@@ -54,7 +54,9 @@ func TestRemovedSettingsStayRemoved(t *testing.T) {
 	m.RunGitStep(m.AddSigner("ci", "--bot shop"), 0)
 	m.Edit("trust.yaml", "s/^version: 3/version: 4/; /^combine_approvals/d").Push()
 
-	m.RunGitStep(m.AddSigner("dave", ""), 0)
+	out := m.AddSigner("dave", "")
+	wantParts(t, out, "first update jaco in your pipelines")
+	m.RunGitStep(out, 0)
 	wantParts(t, m.Sh("cat trust.yaml"), "rollback_approvals: 1", "downgrade_approvals: 1", "!combine_approvals")
 	m.Edit("trust.yaml", "s/^version: 5/version: 6/; /^rollback_approvals/d; /^downgrade_approvals/d").Push()
 
