@@ -17,11 +17,19 @@ func TestPipelineWithOldCLI(t *testing.T) {
 	t.Parallel()
 	tm := newTeam(t, choices{approvals: 2, merges: directPush, botReleases: true}, newGitHub(t, "pipeline.yaml"))
 	tm.take(slices.Concat(stepsThrough("guide"), []step{
+		{"old-policy", removeNewFields, everyTeam},
 		{"old-cli", installOldCLI, everyTeam},
 		{"preview", openPreview, everyTeam},
 		{"merge-and-release", mergePullRequest, everyTeam},
 		{"audit", verifyAudit, everyTeam},
 	}))
+}
+
+// removeNewFields leaves a policy that release 0.7.0 can read. "signer add" has written a newer field.
+func removeNewFields(tm *team) {
+	tm.alice.pull()
+	tm.alice.edit("trust.yaml", `(?m)^downgrade_approvals: .*\n`, "")
+	tm.alice.run(signEdits + " --yes")
 }
 
 // installOldCLI replaces the runner's jaco.
