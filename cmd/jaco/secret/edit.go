@@ -238,18 +238,23 @@ func (f *file) parseForEdit(mustExist bool) (*sops.File, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	var lost string
+	if lost := lostByEdit(parsed, f.data); lost != "" {
+		return nil, cli.WithHint(fmt.Errorf("%s has %s, which this command cannot keep", f.path, lost), "Run: sops edit "+f.quotedPath())
+	}
+	return parsed, nil
+}
+
+// lostByEdit describes the content of a file that only sops can keep. It returns "" if there is none.
+func lostByEdit(parsed *sops.File, data []byte) string {
 	switch {
 	case parsed.HasOtherKeys():
-		lost = "an OpenPGP or cloud key"
+		return "an OpenPGP or cloud key"
 	case len(parsed.NonStringKeys()) > 0:
-		lost = "values that are nested or are not strings"
-	case f.format != sops.Binary && sops.HasComments(f.data):
-		lost = "comments"
-	default:
-		return parsed, nil
+		return "values that are nested or are not strings"
+	case parsed.Format() != sops.Binary && sops.HasComments(data):
+		return "comments"
 	}
-	return nil, cli.WithHint(fmt.Errorf("%s has %s, which this command cannot keep", f.path, lost), "Run: sops edit "+f.quotedPath())
+	return ""
 }
 
 // contentToKeep decrypts the other variables of the file, if every deployment that will read them can already do so.

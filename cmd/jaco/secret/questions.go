@@ -42,12 +42,17 @@ type Questions struct {
 type question struct {
 	path, variable string
 	isMissing      bool
+	needsSOPS      bool     // only sops can edit the file, so the question stands for all its values
 	databases      []string // the services that use the value as the password of a database
 }
 
 // command returns the command that sets the value.
 func (q question) command() string {
-	command := "jaco bootstrap secret " + status.ShellName(terminal.Sanitize(q.path))
+	name := status.ShellName(terminal.Sanitize(q.path))
+	if q.needsSOPS {
+		return "sops edit " + name
+	}
+	command := "jaco bootstrap secret " + name
 	if q.variable == "" {
 		return command
 	}
@@ -100,7 +105,7 @@ func (a Questions) Ask(ctx context.Context) error {
 
 // ask asks one question, and writes the answer to the clone.
 func (a Questions) ask(ctx context.Context, q question, identities func() secretfile.Identities) (err error) {
-	if a.Keyboard == nil {
+	if a.Keyboard == nil || q.needsSOPS {
 		return errKept
 	}
 	format, _ := sops.FormatOf(q.path) // each question is about an encrypted file
@@ -162,6 +167,10 @@ func (a Questions) find(ctx context.Context, tree *worktree.Tree) (questions []q
 		if err != nil {
 			return nil, err
 		}
+		if len(names) > 0 && needsSOPS(tree, file) {
+			questions = append(questions, question{path: file, needsSOPS: true})
+			continue
+		}
 		for _, name := range names {
 			questions = append(questions, question{path: file, variable: name, databases: databasesUsing(deployments, tree, file, name)})
 		}
@@ -212,6 +221,13 @@ func (a Questions) knownValues(ctx context.Context, cluster *secretfile.Cluster,
 	return names, nil
 }
 
+// needsSOPS reports whether only sops can edit an encrypted file without a loss.
+func needsSOPS(tree *worktree.Tree, file string) bool {
+	data, _ := tree.ReadFile(file) // a missing file does not parse
+	parsed, err := sops.Parse(file, data)
+	return err == nil && lostByEdit(parsed, data) != ""
+}
+
 // databasesUsing returns the services that use one value of an encrypted file as the password of a database.
 func databasesUsing(deployments []*desired.Deployment, tree *worktree.Tree, file, variable string) (names []string) {
 	data, _ := tree.ReadFile(file) // the caller has parsed it
@@ -242,10 +258,10 @@ func joinPreviews(tree *worktree.Tree, questions []question) (joined []question)
 		isPreview := slices.ContainsFunc(previews, func(f *file) bool { return f.path == q.path })
 		lacksQuestion := func(f *file) bool {
 			return !slices.ContainsFunc(questions, func(other question) bool {
-				return other.path == f.path && other.variable == q.variable && other.isMissing == q.isMissing
+				return other.path == f.path && other.variable == q.variable && other.isMissing == q.isMissing && !other.needsSOPS
 			})
 		}
-		if isPreview && !slices.ContainsFunc(previews, lacksQuestion) {
+		if isPreview && !q.needsSOPS && !slices.ContainsFunc(previews, lacksQuestion) {
 			q.path = all.path
 		}
 		if !slices.ContainsFunc(joined, func(other question) bool { return other.command() == q.command() }) {
