@@ -126,6 +126,7 @@ func (e *editsReview) reviewPolicy(ctx context.Context) (isInForce bool, err err
 	if isOnBranch, err := e.present(ctx, d); err != nil || !isOnBranch {
 		return false, err
 	}
+	d.preferCommonRoots()
 	if e.session.printWaiting(d.group.tags) {
 		return false, nil
 	}

@@ -89,6 +89,21 @@ func (e *editsReview) draftPolicy(ctx context.Context) (*editsDraft, error) {
 	return e.draft(ctx, edits)
 }
 
+// preferCommonRoots narrows the signers that a policy waits for to the root signers of both policies, if there are any.
+// Another signer's approval counts toward only one of the two thresholds.
+func (d *editsDraft) preferCommonRoots() {
+	countsOnce := func(name string) bool {
+		return d.policy == nil || !slices.Contains(d.policy.Root, name) || !slices.Contains(d.branch.trust.Root, name)
+	}
+	for _, tag := range d.group.tags {
+		for i, o := range tag.outcome.outcomes {
+			if common := slices.DeleteFunc(slices.Clone(o.Eligible), countsOnce); len(common) > 0 {
+				tag.outcome.outcomes[i].Eligible = common
+			}
+		}
+	}
+}
+
 // withVersion returns the draft's edits with another version of trust.yaml.
 func (d *editsDraft) withVersion(ctx context.Context, version int) ([]localgit.Edit, error) {
 	repo := d.branch.repo
@@ -204,7 +219,7 @@ func (d *editsDraft) predict(tag reviewTag, key string) tagOutcome {
 }
 
 // plannedCommit rewords the placeholder that a forecast has for the id of a planned commit.
-var plannedCommit = strings.NewReplacer("commit <merge>", "your commit", "trust change <merge>", "your change")
+var plannedCommit = strings.NewReplacer("commit <merge>", "your commit", "trust change <merge>", "your change", "<merge>", "your commit")
 
 // showOutcomes predicts and prints the result of the commit, if the key with the given fingerprint signs it. The key is
 // "" if it is unknown. It returns an error if the cluster would refuse the commit.
