@@ -73,7 +73,7 @@ var heavy = map[string][]string{
 	"github.com/spf13/cobra": {
 		"cmd/jaco", "cmd/jaco/adopt", "cmd/jaco/approve", "cmd/jaco/audit", "cmd/jaco/bootstrap", "cmd/jaco/cli",
 		"cmd/jaco/commands", "cmd/jaco/environment", "cmd/jaco/imagetags", "cmd/jaco/plan", "cmd/jaco/restore",
-		"cmd/jaco/secret", "cmd/jaco/show", "cmd/jaco/signer", "cmd/jacod",
+		"cmd/jaco/secret", "cmd/jaco/show", "cmd/jaco/signer", "cmd/jaco/worktree", "cmd/jacod",
 	},
 }
 
