@@ -1,8 +1,6 @@
 package main
 
 import (
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/jaco-sh/jaco/tests/harness/clitest"
@@ -18,7 +16,7 @@ func TestIgnoredFileStopsAnEdit(t *testing.T) {
 		m.Obey(out)
 		out = m.Run("", command)
 		wantParts(t, out, "!error")
-		m.FollowSteps(out)
+		m.Type("audit review . --sign")
 		m.PushAll("root")
 	}
 	if production := m.MustBeApproved("shop", false); production.Environment != "prod" || len(production.Routes) == 0 {
@@ -80,9 +78,9 @@ func TestSecretReportsIndirectEffects(t *testing.T) {
 
 func TestSignerRemovalBesideAnotherSecret(t *testing.T) {
 	m := clitest.NewSecretsTeam(t, "{signers: [alice]}")
-	out := m.Run("", "bootstrap signer add dave "+m.PublicKeyFile("dave"))
-	m.RunGitStep(out, 0)
-	m.RunGitStep(out, 1)
+	m.Run("", "bootstrap signer add dave "+m.PublicKeyFile("dave"))
+	m.PushPolicy()
+	m.PushAll("alice")
 	prepareValue := func(value string) { // as a colleague would in another clone
 		m.SetSecret(value, "deployments/shop/app.sops.env OTHER")
 		m.Sh("git commit -qam Value && git branch -f value && git reset -q --hard HEAD~")
@@ -96,13 +94,15 @@ func TestSignerRemovalBesideAnotherSecret(t *testing.T) {
 	m.Sh("git pull -q")
 
 	prepareValue("2")
-	out = m.Run("", "bootstrap signer remove dave")
+	m.Run("", "bootstrap signer remove dave")
 	m.Sh(pushValue)
-	m.RunGitStep(out, 0)
-	commit := regexp.MustCompile(`(?s)git diff --cached.*?git push`).FindString(out)
-	wantParts(t, m.Sh(commit+" || echo stopped"), "Unmerged path", "stopped")
-	remedy := regexp.MustCompile("run `(.*)`, and\n   then run: jaco (.*) '(.*)'").FindStringSubmatch(strings.ReplaceAll(out, "\\\n", ""))
-	m.Sh(remedy[1])
-	m.RunGitStep(m.JacoReading(t, strings.NewReader(""), append(strings.Fields(remedy[2]), remedy[3])), 0)
+	out := m.Type("audit review . --sign")
+	wantParts(t, out, "git cannot merge your edits", "!Pushed")
+	m.Obey(out)
+	wantParts(t, m.Type("audit review . --sign"), "unresolved conflict", "!Pushed")
+	m.Sh("git checkout HEAD -- '*.sops.*'")
+	m.PushPolicy()
+	wantParts(t, m.Type("bootstrap signer remove dave --sign --age '"+clitest.SSHRecipient(m.Keys["dave"].Public)+"'"), "Pushed", "!error: ")
+	m.WantClean()
 	wantParts(t, m.ReadableBy("dave"), "!deployments")
 }

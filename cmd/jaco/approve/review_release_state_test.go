@@ -120,9 +120,10 @@ func TestRevertChangesOnlyOneDeployment(t *testing.T) {
 		"git add -A && git commit -qm Release")
 	m.Push()
 	revert := status.Revert{Folder: "shop", Environment: "prod", Shared: true, To: good}
-	command, _ := strings.CutSuffix(revert.Command(), " && jaco status plan")
-	m.Sh(command)
-	changed := m.Sh("git diff --name-only " + good.String() + " HEAD")
+	edit, _, _ := strings.Cut(revert.Command(), " && jaco ")
+	m.Sh(edit)
+	m.SignPrinted(revert.Command())
+	changed := m.Sh("git diff --name-only " + good.String() + " origin/main")
 	if strings.TrimSpace(changed) != clitest.StagingFolder+"images.env" {
 		t.Errorf("after the revert, these files differ from the good release:\n%s", changed)
 	}

@@ -20,12 +20,12 @@ func TestEnvironmentAdd(t *testing.T) {
 	wantParts(t, out, "shop@staging needs a DNS record for staging.api.shop.example.com, staging.shop.example.com.",
 		"web: SITE=https://staging.shop.example.com", "web: SMTP_HOST=mail.example.com",
 		"scheduled jobs run only on demand", "!same schedule", "it has no route for 5432/tcp", "must now name shop@prod", "Production does not restart.",
-		"secret deployments/shop/env/staging/app.sops.env DB\n", "For users.sops.txt, enter the output of: htpasswd")
+		"The review asks for the secrets", "For users.sops.txt, enter the output of: htpasswd")
 	wantParts(t, out, "it runs on production's nodes")
 	if strings.Contains(out, "CACHE_HOST") || strings.Contains(out, "DATABASE_URL") {
 		t.Errorf("an address inside the environment is listed:\n%s", out)
 	}
-	m.FollowSteps(out)
+	wantParts(t, m.SignPrinted(out), "Value of shop/env/staging/app.sops.env DB ")
 	m.WantWaiting()
 	m.WantClean()
 
@@ -60,15 +60,15 @@ func TestEnvironmentAdd(t *testing.T) {
 	wantParts(t, m.Run("x", "bootstrap secret deployments/shop/app.sops.env DB --environment prod"), "error: ", "deployments/shop/env/prod/app.sops.env")
 
 	out = m.Run("", "bootstrap environment add shop pr1 pr2 --preview --domain {env}.example.net")
-	wantParts(t, out, "api.pr2.example.net, pr2.example.net", "secret deployments/shop/env/@previews/app.sops.env DB\n")
-	if count := strings.Count(out, "jaco bootstrap secret"); count != 2 {
-		t.Errorf("two secrets take %d commands", count)
+	wantParts(t, out, "api.pr2.example.net, pr2.example.net")
+	out = m.SignPrinted(out)
+	wantParts(t, out, "Value of shop/env/@previews/app.sops.env DB ")
+	if count := strings.Count(out, "Value of "); count != 2 {
+		t.Errorf("two secrets take %d questions", count)
 	}
-	m.FollowSteps(strings.Replace(out, " DB\n", " DB --generate\n", 1))
 	m.WantWaiting()
 	out = m.Run("", "bootstrap environment add shop coral --preview")
-	wantParts(t, out, "secret deployments/shop/env/coral/app.sops.env DB\n", "!@previews")
-	m.FollowSteps(out)
+	wantParts(t, m.SignPrinted(out), "Value of shop/env/coral/app.sops.env DB ", "!@previews")
 	m.WantWaiting()
 	if p := m.MustBeApproved("shop--pr2", true).Preview; p == nil || p.URL != "https://pr2.example.net" {
 		t.Errorf("the preview is %+v", p)
@@ -89,7 +89,7 @@ func TestEnvironmentAddAsksForACopyOfAFile(t *testing.T) {
 	m.WantClean()
 
 	check(t, m.Write(map[string]string{copied: "for staging\n"}))
-	m.FollowSteps(m.Run("", command))
+	m.SignPrinted(m.Run("", command))
 	m.WantWaiting()
 	m.WantClean()
 	mount := m.MustBeApproved("shop--staging", true).Service("files").Container.Mounts[0]
@@ -174,7 +174,7 @@ routes:
 	wantParts(t, replaced, "web: APP_URL=https://qa.test", "the route api.qa.test/: headers", "no route for www.shop.example.com")
 	wantParts(t, inherited, "env/{qa,demo}/override.yaml", "PLAIN", "MIXED", "SENDER", "RELAY", "the command", "the route qa.test/", "!APP_URL", "!HOOK", "!ALLOWED_HOSTS", "!api.qa.test")
 	wantParts(t, out+m.Sh("cat deployments/shop/env/qa/*"), "!hunter2")
-	m.FollowSteps(out)
+	m.SignPrinted(out)
 	m.WantWaiting()
 	for _, name := range []string{"qa", "demo"} {
 		d := m.MustBeApproved("shop--"+name, true)
@@ -211,7 +211,7 @@ jobs: {mail: {image: mail, triggers: {schedule: ["0 4 * * *"]}}}
 	m.PushAll("root")
 	out := m.As("root").Run("", "bootstrap environment add blog amber --preview --domain {env}.other.co.uk")
 	wantParts(t, out, "idle has `mem_limit: 512m`", "write `schedules: true` in deployments/blog/env/amber/jaco.yaml", "!cookies")
-	m.FollowSteps(out)
+	m.SignPrinted(out)
 	m.Edit("deployments/blog/compose.yaml", "s/scale: 0/&, deploy: {resources: {limits: {memory: 4g}, reservations: {memory: 3g}}}/").Push()
 
 	free := m.MustBeApproved("blog--amber", true)
@@ -253,7 +253,7 @@ func TestEnvironmentAddDuringUpgrade(t *testing.T) {
 	out := m.Run("", "bootstrap environment add shop amber blue --preview")
 	wantParts(t, out, "scheduled jobs run as in production", "previews reach the nodes", "!only on demand", "!only public")
 	wantParts(t, m.Sh("cat deployments/shop/env/amber/jaco.yaml"), "preview: true", "!schedules")
-	m.FollowSteps(out)
+	m.SignPrinted(out)
 	m.WantNoPatch("status plan deployments/shop --patch", "nothing to edit")
 }
 

@@ -8,7 +8,7 @@ import (
 
 func TestFreePreviewIsJudgedAsIfOpen(t *testing.T) {
 	m := clitest.NewImportedTeam(t)
-	m.FollowSteps(m.Run("", "bootstrap environment add shop a --preview"))
+	m.SignPrinted(m.Run("", "bootstrap environment add shop a --preview"))
 	m.Propose("deployments/shop/env/a/jaco.yaml", "s,10.0.0.0/8,0.0.0.0/0,")
 	wantParts(t, m.Run("", "audit review --head pr"), "the client addresses that may use route")
 
@@ -29,7 +29,7 @@ func TestNewEnvironmentOverridesTheDomainsVariable(t *testing.T) {
 		"deployments/blog/jaco.yaml":    "routes: [{domain: blog.test, service: web, port: 80}]\n",
 	}))
 	m.PushAll("root")
-	m.FollowSteps(m.As("root").Run("", "bootstrap environment add blog staging"))
+	m.SignPrinted(m.As("root").Run("", "bootstrap environment add blog staging"))
 	m.Edit("deployments/blog/.env", "s/V=1/V=2/").Push()
 	web := m.MustBeApproved("blog--staging", true).Service("web").Container
 	if web.Command[0] != "--host=staging.blog.test" || web.Environment["ASSETS"] != "https://staging.blog.test/2" {
@@ -39,11 +39,12 @@ func TestNewEnvironmentOverridesTheDomainsVariable(t *testing.T) {
 
 func TestPreviewWithSharedForwardAuth(t *testing.T) {
 	m := clitest.NewImportedTeam(t)
+	m.Edit("trust.yaml", `s/^version: 1/version: 2/; s/env-secrets/&, "auth:login.sso"/`).Push()
 	m.Edit("deployments/shop/jaco.yaml", "s/basic: users/forward: {service: login.sso, port: 81}/").Push()
 	out := m.Run("", "bootstrap environment add shop a --preview")
 	wantParts(t, out, "a service of this deployment, in\n   deployments/shop/env/a/jaco.yaml", "!Replace those settings")
 	m.Sh("sed -i s/login.sso/web/ deployments/shop/env/a/jaco.yaml")
-	m.FollowSteps(out)
+	m.SignPrinted(out)
 	m.WantWaiting()
 	m.MustBeApproved("shop--a", true)
 }

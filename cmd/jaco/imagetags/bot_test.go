@@ -15,13 +15,14 @@ func TestBotGrantFollowsTheTeam(t *testing.T) {
 	out := m.AddSigner("ci", "--bot shop@staging")
 	wantParts(t, out, "No node was reachable", "jaco bootstrap token --read --name ci")
 	wantParts(t, m.Sh("cat trust.yaml"), `ci: {class: bot, keys: ["keys/ci.pub"], images: ["shop@staging"]}`, "!images.env")
-	m.RunGitStep(out, 0)
+	m.SignPrinted(out)
 	m.Serve()
 	wantParts(t, m.AddSigner("ci", "--bot shop@staging"), "No file was changed.")
 	m.As("ci").Edit(clitest.StagingFolder+"images.env", "s/1/2/").Push()
 	m.WantWaiting()
 
-	m.RunGitStep(m.AddSigner("dave", ""), 0)
+	m.AddSigner("dave", "")
+	m.PushPolicy()
 	m.As("dave").Sh("git revert --no-edit HEAD^")
 	m.Push()
 	m.WantWaiting()
@@ -45,15 +46,17 @@ func TestBotGrantFollowsTheTeam(t *testing.T) {
 	m.As("root").Run("y\n", "audit review trust --sign")
 	m.WantWaiting()
 
-	m.RunGitStep(m.Run("", "bootstrap signer remove ci"), 0)
+	m.Run("", "bootstrap signer remove ci")
+	m.PushPolicy()
 	wantParts(t, m.Sh("cat trust.yaml"), "!images")
 }
 
 func TestEnvironmentAddKeepsTheGrantOfProduction(t *testing.T) {
 	m := clitest.NewTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n")
 	m.Serve()
-	m.RunGitStep(m.AddSigner("bot", "--bot shop"), 0)
-	m.FollowSteps(m.Run("", "bootstrap environment add shop staging"))
+	m.AddSigner("bot", "--bot shop")
+	m.PushPolicy()
+	m.SignPrinted(m.Run("", "bootstrap environment add shop staging"))
 	check(t, m.Write(map[string]string{clitest.ProdFolder + "images.env": "TAG=2\n",
 		clitest.StagingFolder + "images.env": "TAG=2\n"}))
 	m.As("bot").Sh("git add -A && git commit -qm Build")
@@ -82,7 +85,7 @@ func TestPatchReplacesAStaleBotRule(t *testing.T) {
 	_, command, _ := strings.Cut(warnings, "run in a clone: jaco ")
 	command, _, _ = strings.Cut(command, "\n")
 	_, notes := m.As("root").ApplyPatch(command)
-	m.RunPrinted(notes, "git add trust.yaml")
+	m.SignPrinted(notes)
 	wantParts(t, strings.Join(m.OfflinePlan("").Warnings, "\n"), "!--patch")
 	for _, signer := range []string{"carol", "bot"} {
 		m.As(signer).Edit(clitest.ProdFolder+"images.env", "s/=.*/="+signer+"/").Push()
@@ -111,9 +114,9 @@ func TestPlanWarnsIfABotCanSetOtherVariables(t *testing.T) {
 	m.Sh("echo 'environment: [images.env]' > deployments/shop/jaco.yaml")
 	wantParts(t, warnings(), "!env file")
 	m.PushAll("alice")
-	out := m.AddSigner("ci", "--bot shop@staging")
+	m.AddSigner("ci", "--bot shop@staging")
 	wantParts(t, warnings(), warning, "!shop@prod reads")
-	m.RunGitStep(out, 0)
+	m.PushPolicy()
 	wantParts(t, warnings(), "!env file")
 
 	m.Sh("rm deployments/shop/jaco.yaml && echo '    env_file: images.env' >> deployments/shop/compose.yaml")

@@ -172,8 +172,15 @@ func TestPatchGrantsMissingPrivileges(t *testing.T) {
 			patch, notes := m.ApplyPatch("status plan --offline --patch")
 			entry := map[bool]string{false: "shop", true: "shop, environments: [staging]"}[l.environments != nil]
 			wantParts(t, patch, "+version: 2", "+  - {deployment: "+entry+`, privileges: ["pid:host"]}`, "!a/deployments/", "!prod]")
-			wantParts(t, notes, "weakens isolation", "needs its own commit")
-			m.As("root").RunPrinted(notes, "git add trust.yaml")
+			wantParts(t, notes, "weakens isolation", "jaco audit review . --sign")
+			onlyPolicy := clitest.Person{Confirm: func(question string) string {
+				if strings.Contains(question, "change of trust") {
+					return "y"
+				}
+				return "n"
+			}}
+			m.As("root").AtTerminal(t.Context(), onlyPolicy, "audit", "review", ".", "--sign")
+			wantParts(t, m.Sh("git show origin/main:trust.yaml"), "pid:host")
 			m.WantWaiting()
 			wantParts(t, m.Sh("git status --porcelain"), file)
 			wantCleanPlan(m)
@@ -220,7 +227,7 @@ func TestPatchRaisesForgottenVersion(t *testing.T) {
 			patch, notes := m.ApplyPatch("status plan --offline --patch")
 			wantParts(t, patch, "-version: 1\n+version: 2\n root:")
 			wantCleanPlan(m)
-			m.As("root").RunPrinted(notes, "git add trust.yaml")
+			m.As("root").SignPrinted(notes)
 			m.WantWaiting()
 		})
 	}

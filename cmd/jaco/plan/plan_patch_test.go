@@ -16,6 +16,6 @@ func TestOnlinePlanPatchRaisesTheVersionOfAPushedPolicy(t *testing.T) {
 	m.Sh("git checkout -q main")
 
 	_, notes := m.ApplyPatch("status plan --patch")
-	m.RunPrinted(notes, "git add trust.yaml")
+	m.SignPrinted(notes)
 	m.WantWaiting()
 }

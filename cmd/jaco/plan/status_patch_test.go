@@ -84,7 +84,7 @@ func TestStatusPatchEndsAHold(t *testing.T) {
 			if left := m.OfflinePlan(flags + " --base HEAD~").DataWaits; len(left) != len(waits)-1 {
 				t.Errorf("the waits %+v remain", left)
 			}
-			m.RunPrinted(notes, "git add deployments")
+			m.SignPrinted(notes)
 			m.WantNoPatch("status "+target+" --patch", "commit and push")
 		})
 	}
@@ -101,7 +101,7 @@ func TestStatusPatchFixesPushedMistakesInTheTrustPolicy(t *testing.T) {
 	if named != patch {
 		t.Errorf("status trust --patch printed:\n%s", named)
 	}
-	m.RunPrinted(notes, "git add trust.yaml")
+	m.SignPrinted(notes)
 	m.WantWaiting()
 
 	m.As("alice").Edit("deployments/shop/compose.yaml", `s/^    image: .*/&\n    pid: host/`).Push()
@@ -111,7 +111,7 @@ func TestStatusPatchFixesPushedMistakesInTheTrustPolicy(t *testing.T) {
 	wantParts(t, m.Run("", "status shop"), "jaco status shop --patch")
 	patch, notes = m.ApplyPatch("status shop --patch")
 	wantParts(t, patch, "+version: 3", "pid:host")
-	m.As("root").RunPrinted(notes, "git add trust.yaml")
+	m.As("root").SignPrinted(notes)
 	m.WantWaiting()
 	wantCleanPlan(m)
 }

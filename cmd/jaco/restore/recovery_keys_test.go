@@ -41,7 +41,8 @@ func TestPatchForRootKeyThatCannotDecrypt(t *testing.T) {
 	check(t, m.Write(map[string]string{"cluster.yaml": stateBackupSettings}))
 	m.PushAll("root")
 	m.Keys["dave"] = rig.Must[*rig.Key](t)(m.GitHome.NewSSHKey(t.Context(), "dave", "ecdsa"))
-	m.RunGitStep(m.AddSigner("dave", ""), 0)
+	m.AddSigner("dave", "")
+	m.PushPolicy()
 	m.As("root").Edit("trust.yaml", `s/^version: 2/version: 3/; s/signers: \[root\]/signers: [root, dave]/`).Push()
 	_, notes := m.ApplyPatch("status cluster --patch")
 	wantParts(t, notes+m.Sh("cat cluster.yaml && git checkout -q cluster.yaml"), "Left out dave", "# root", "!ecdsa")
@@ -50,7 +51,8 @@ func TestPatchForRootKeyThatCannotDecrypt(t *testing.T) {
 	m.WantNoPatch("status cluster --patch", "cannot be recovery keys")
 
 	key := rig.Must[*age.X25519Identity](t)(age.GenerateX25519Identity()).Recipient().String()
-	m.RunGitStep(m.As("dave").Run("", "bootstrap signer add dave "+m.PublicKeyFile("dave")+" --age "+key), 0)
+	m.As("dave").Run("", "bootstrap signer add dave "+m.PublicKeyFile("dave")+" --age "+key)
+	m.PushPolicy()
 	m.ApplyPatch("status cluster --patch")
 	wantParts(t, m.Sh("cat cluster.yaml"), key+" # dave")
 }
@@ -72,8 +74,7 @@ func TestSignerRemoveTakesOutRecoveryKey(t *testing.T) {
 	for want, listed := range map[string][]string{"# alice": {"alice", "bob"}, "# root": {"bob"}} {
 		m := teamWithRecoveryKeys(t, listed...)
 		out := m.Run("", "bootstrap signer remove bob")
-		m.RunGitStep(out, 0)
-		m.RunGitStep(out, 1)
+		m.SignPrinted(out)
 		m.WantClean()
 		m.WantWaiting()
 		if got := m.Sh("grep ssh- cluster.yaml"); strings.Count(got, "ssh-") != 1 || !strings.Contains(got, want) {
@@ -84,7 +85,8 @@ func TestSignerRemoveTakesOutRecoveryKey(t *testing.T) {
 
 func TestPatchReplacesKeyOfFormerSigner(t *testing.T) {
 	m := teamWithRecoveryKeys(t, "bob")
-	m.RunGitStep(m.Run("", "bootstrap signer remove bob"), 0)
+	m.Run("", "bootstrap signer remove bob")
+	m.PushPolicy()
 	m.Sh("git checkout -q cluster.yaml")
 	m.ApplyPatch("status cluster --patch")
 	m.PushAll("root")
@@ -95,7 +97,7 @@ func TestSignerAddOffersRecoveryKey(t *testing.T) {
 	m := teamWithRecoveryKeys(t, "root")
 	out := m.Run("", "bootstrap signer add bob "+m.PublicKeyFile("bob")+" --root")
 	wantParts(t, out, "jaco status cluster --patch")
-	m.RunGitStep(out, 0)
+	m.SignPrinted(out)
 	m.ApplyPatch("status cluster --patch")
 	wantParts(t, m.Sh("cat cluster.yaml"), "# root", "# bob")
 }

@@ -21,10 +21,9 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	added := m.Run("", "bootstrap signer add dave "+m.PublicKeyFile("dave"))
 	t.Log(added)
 	wantParts(t, added, "dave can now read 4 more encrypted files", "may not approve it:\n     - deployments/vault/x.sops.env",
-		"run this command too:\n     - deployments/other/x.sops.env", "change:\n     - shop/maria\n     - shop/mongo\n", "!shop/db", "!review trust", "!error")
+		"run this command too:\n     - deployments/other/x.sops.env", "!review trust", "!error")
 	wantParts(t, m.ReadableBy("dave"), "app.sops.env", "root.sops.txt", "mongo.sops.env", "extra.sops.yaml", "!vault", "!other")
-	m.RunGitStep(added, 0)
-	m.RunGitStep(added, 1)
+	wantParts(t, m.SignPrinted(added), "\n  maria  ", "\n  mongo  ", "!\n  db  ", "!Next, ")
 	m.WantWaiting()
 	m.WantClean()
 	wantParts(t, m.Run("", "audit review shop --head HEAD --base HEAD~1"), "dave can now read 5 secrets", "(data key)", "!ENC[", "!BEGIN AGE", "!existing database")
@@ -38,19 +37,19 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	check(t, m.Write(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {password: %q}}}\n", password)}))
 	removed := m.Run("", "bootstrap signer remove dave")
 	t.Log(removed)
-	wantParts(t, removed, "Deleted keys/dave.pub", "- shop/db\n", "PolicyOutdated until then:\n     - shop\n", "app.sops.env: DB\n", "root.sops.txt\n",
+	wantParts(t, removed, "Deleted keys/dave.pub", "PolicyOutdated until then:\n     - shop\n", "app.sops.env: DB\n", "root.sops.txt\n",
 		"for that section:\n     - cluster.yaml: backup.targets.nas.password", review.PasswordGuide, "!vault", "!s3cr3t", "!error")
 	for line := range strings.Lines(added + removed) {
-		if len(line) > 101 && !strings.HasPrefix(line, "     git ") {
+		if len(line) > 101 {
 			t.Errorf("the line is too long: %s", line)
 		}
 	}
 	m.Sh("rm cluster.yaml")
-	m.RunGitStep(removed, 0)
+	m.PushPolicy()
 	if len(m.Node.Outdated) != 1 {
 		t.Errorf("outdated: %+v, want shop", m.Node.Outdated)
 	}
-	m.RunGitStep(removed, 1)
+	wantParts(t, m.SignPrinted(removed), "POSTGRES_PASSWORD: changed", "\n  sops edit deployments/shop/extra.sops.yaml\n")
 	m.WantWaiting()
 	m.WantClean()
 	wantParts(t, m.ReadableBy("dave")+m.Sh("cat .sops.yaml"), "!sops.env\n", "!sops.txt\n", "!"+clitest.SSHRecipient(m.Keys["dave"].Public), "# Everything else")
@@ -59,7 +58,7 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	}
 	wantParts(t, m.Run("", "audit review shop --head HEAD --base HEAD~3"), "dave can no longer read 5 secrets", "encrypted again", "!existing database")
 	wantParts(t, m.Run("", "status plan --offline --base HEAD~1"), "POSTGRES_PASSWORD: changed", "!existing database")
-	wantParts(t, removed, `shows them as "changed"`, "first change the password in the database")
+	wantParts(t, removed, "first change the password in the database")
 }
 
 func TestSignerUnderRootThreshold(t *testing.T) {
@@ -67,12 +66,12 @@ func TestSignerUnderRootThreshold(t *testing.T) {
 	wantParts(t, m.Run("", "bootstrap signer remove bob"), "nothing was changed", "trust.yaml:2 (root) needs 2, and 1 could sign", "NAME KEYFILE --root")
 	m.WantClean()
 	for _, step := range []struct{ line, waits, approver, summary string }{
-		{"add dave " + m.PublicKeyFile("dave") + " --root", "1 of bob (", "bob", "dave is added as a root signer"},
-		{"remove bob", "1 of dave (", "dave", "bob is removed"},
+		{"add dave " + m.PublicKeyFile("dave") + " --root", "Next, bob runs: jaco audit review --sign", "bob", "dave is added as a root signer"},
+		{"remove bob", "Next, dave runs: jaco audit review --sign", "dave", "bob is removed"},
 	} {
 		out := m.As("alice").Run("", "bootstrap signer "+step.line+" --no-secrets")
-		wantParts(t, out, step.waits, "jaco audit review trust --sign", "!.sops.")
-		m.RunGitStep(out, 0)
+		wantParts(t, out, "!.sops.")
+		wantParts(t, m.SignPrinted(out), step.waits)
 		m.WantWaiting(signing.TrustUnit)
 		wantParts(t, m.As(step.approver).Run("y\n", "audit review trust --sign"), step.summary, "!root.signers", "!signers.bob")
 		m.WantWaiting()
@@ -84,9 +83,10 @@ func TestSignerUsesThePolicyInForce(t *testing.T) {
 	m.As("erin").Edit("trust.yaml", `s/^version: 1/version: 2/; s/signers: \[root\]/signers: [erin]/`).Push()
 	m.WantWaiting(signing.TrustUnit)
 	out := m.Run("", "bootstrap signer remove carol --no-secrets")
-	wantParts(t, out, "earlier change of trust.yaml", "1 of root (besides you)")
 	wantParts(t, m.Sh("cat trust.yaml"), "version: 3")
 	m.Serve()
+	wantParts(t, m.SignPrinted(out), "An earlier change on the branch", "Next, root runs", "!is in force", "!<merge>")
+	m.WantWaiting(signing.TrustUnit)
 	wantParts(t, m.Run("", "audit review trust"), "the root signers or their threshold change")
 }
 
@@ -118,17 +118,16 @@ func TestSignerWithOpenPGPKey(t *testing.T) {
 	add := "bootstrap signer add dave " + m.PublicKeyFile("dave")
 	out := m.Run("", add)
 	wantParts(t, out, "Wrote keys/dave.asc", "again with --age KEY", "!.sops.")
-	m.RunGitStep(out, 0)
+	m.PushPolicy()
 	out = m.Run("", add+" --age "+recipient)
-	m.RunGitStep(out, 0)
-	m.RunGitStep(out, 1)
+	m.SignPrinted(out)
 	m.WantWaiting()
 	wantParts(t, m.Sh("cat deployments/shop/root.sops.txt"), recipient)
 
 	out = m.Run("", "bootstrap signer remove dave --no-secrets")
 	wantParts(t, out, "can read every new value in", "--age "+recipient)
-	m.RunGitStep(out, 0)
-	m.RunGitStep(m.Run("", "bootstrap signer remove dave --age "+recipient), 0)
+	m.PushPolicy()
+	m.SignPrinted(m.Run("", "bootstrap signer remove dave --age "+recipient))
 	wantParts(t, m.Sh("cat .sops.yaml deployments/*/*.sops.*"), "!"+recipient)
 }
 

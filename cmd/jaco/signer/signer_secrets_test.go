@@ -9,13 +9,13 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
-// changeSigner runs a signer command, and pushes its two commits.
+// changeSigner runs a signer command, and pushes the policy and then the secrets.
 func changeSigner(m *clitest.Team, arguments string) {
 	m.T.Helper()
 	out := m.Run("", "bootstrap signer "+arguments)
 	wantParts(m.T, out, "!error")
-	m.RunGitStep(out, 0)
-	m.RunGitStep(out, 1)
+	m.PushPolicy()
+	m.PushAll("alice")
 	m.WantWaiting()
 	m.WantClean()
 }
@@ -71,7 +71,10 @@ func TestSignerKeepsAnOpenPGPReader(t *testing.T) {
 	m.PushAll("alice")
 	changeSigner(m, "add dave "+m.PublicKeyFile("dave"))
 	old := m.DataKeyOf("dave", "deployments/shop/app.sops.env")
-	changeSigner(m, "remove dave")
+	out := m.SignPrinted(m.Run("", "bootstrap signer remove dave"))
+	wantParts(t, out, "sops edit deployments/shop/app.sops.env\n", "!New value of")
+	m.WantWaiting()
+	m.WantClean()
 	m.WantOtherDataKey("deployments/shop/app.sops.env", old)
 	m.Sh(each + "sops decrypt $f; done") // with only the OpenPGP key
 }
@@ -97,7 +100,7 @@ func TestSignerFailsIfItLeavesAFile(t *testing.T) {
 	add := "bootstrap signer add dave " + m.PublicKeyFile("dave")
 	out := m.Run("", add)
 	wantParts(t, out, "dave can now read 3", "error: cannot change the readers of "+file, "repeat the command")
-	m.RunGitStep(out, 0)
+	m.PushPolicy()
 	m.PushAll("alice")
 	wantParts(t, m.Run("", add), "dave can now read 1", "!error")
 	m.PushAll("alice")
@@ -111,8 +114,8 @@ func TestSignerFailsIfItLeavesAFile(t *testing.T) {
 	wantParts(t, out, "Wrote trust.yaml", "Wrote deployments/shop/root.sops.txt", "error: cannot edit docs/.sops.yaml",
 		"dave is still a reader of "+file+", docs/a.sops.env\n")
 	m.Sh("git revert --no-edit HEAD")
-	m.RunGitStep(out, 0)
-	m.RunGitStep(out, 1)
+	m.Push()
+	m.SignPrinted(out)
 	key := regexp.MustCompile(`--age '(.*)'`).FindStringSubmatch(out)[1]
 	wantParts(t, m.JacoReading(t, strings.NewReader(""), []string{"bootstrap", "signer", "remove", "dave", "--age", key}), "!error")
 	wantParts(t, m.ReadableBy("dave"), "!deployments")

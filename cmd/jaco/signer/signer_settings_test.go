@@ -40,7 +40,7 @@ func TestSettingsArriveWithTheSecondSigner(t *testing.T) {
 			wantParts(t, m.Sh("cat trust.yaml"), "!"+combine, "!"+rollback)
 			out := m.AddSigner("dave", test.flags)
 			wantParts(t, out, test.want...)
-			m.RunGitStep(out, 0)
+			m.SignPrinted(out)
 			m.WantClean()
 			wantParts(t, m.Sh("cat trust.yaml"), test.want...)
 			m.As("dave").Edit("deployments/shop/images.env", "s/1/2/").Push()
@@ -51,14 +51,17 @@ func TestSettingsArriveWithTheSecondSigner(t *testing.T) {
 
 func TestRemovedSettingsStayRemoved(t *testing.T) {
 	m := newSoleSigner(t, "")
-	m.RunGitStep(m.AddSigner("ci", "--bot shop"), 0)
+	m.AddSigner("ci", "--bot shop")
+	m.PushPolicy()
 	m.Edit("trust.yaml", "s/^version: 3/version: 4/; /^combine_approvals/d").Push()
 
-	m.RunGitStep(m.AddSigner("dave", ""), 0)
+	m.AddSigner("dave", "")
+	m.PushPolicy()
 	wantParts(t, m.Sh("cat trust.yaml"), "rollback_approvals: 1", "downgrade_approvals: 1", "!combine_approvals")
 	m.Edit("trust.yaml", "s/^version: 5/version: 6/; /^rollback_approvals/d; /^downgrade_approvals/d").Push()
 
-	m.RunGitStep(m.AddSigner("frank", ""), 0)
+	m.AddSigner("frank", "")
+	m.PushPolicy()
 	if policy := m.Sh("cat trust.yaml"); strings.Contains(policy, "_approvals") {
 		t.Errorf("adding a third person restored a removed setting:\n%s", policy)
 	}

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -100,22 +99,6 @@ func NewImportedTeam(t *testing.T) *Team {
 	return m.As("root")
 }
 
-// FollowSteps runs the printed commands up to the approval.
-func (m *Team) FollowSteps(output string) {
-	m.T.Helper()
-	for _, match := range regexp.MustCompile(`(?m)^ {5}((?:git|jaco) .*)`).FindAllStringSubmatch(output, -1) {
-		switch arguments, isSecret := strings.CutPrefix(match[1], "jaco bootstrap secret "); {
-		case isSecret:
-			m.SetSecret("test", arguments)
-		case strings.HasPrefix(match[1], "git "):
-			m.Sh(match[1])
-			m.Sync()
-		case strings.HasPrefix(match[1], "jaco audit"):
-			m.Run(strings.Repeat("y\n", 5), strings.TrimPrefix(match[1], "jaco "))
-		}
-	}
-}
-
 // Approved compiles the revision that the node has approved. If gate is set, it also checks the privileges.
 func (m *Team) Approved(name string, gate bool) (*desired.Deployment, error) {
 	m.T.Helper()
@@ -189,18 +172,6 @@ func (m *Team) OfflinePlan(flags string) (plan dryrun.Plan) {
 	out, _ := m.Streams("status plan --offline -o json " + flags)
 	check(m.T, json.Unmarshal([]byte(out), &plan))
 	return plan
-}
-
-// RunPrinted runs the printed git commands that start with the given text.
-func (m *Team) RunPrinted(notes, start string) {
-	m.T.Helper()
-	_, rest, found := strings.Cut(notes, "\n  "+start)
-	if !found {
-		m.T.Fatalf("no command %q in:\n%s", start, notes)
-	}
-	line, _, _ := strings.Cut(rest, "\n")
-	m.Sh("git branch -q -u origin/main && " + start + line)
-	m.Sync()
 }
 
 // ServePlans makes a PlanningNode reachable on the team's socket.

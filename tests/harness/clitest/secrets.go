@@ -3,7 +3,6 @@ package clitest
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -48,6 +47,14 @@ func (m *Team) PushAll(signer string) {
 	m.As(signer).Sh("git add -A && git commit -q --allow-empty -m Change")
 	m.Push()
 	m.As("alice")
+}
+
+// PushPolicy commits and pushes the changes of trust.yaml and keys/. Other changes stay in the clone.
+func (m *Team) PushPolicy() {
+	m.T.Helper()
+	m.Sh("git ls-files -o trust.yaml keys | xargs -r git add && " +
+		"git commit -qm Policy $(git diff --name-only --no-renames HEAD -- trust.yaml keys)")
+	m.Push()
 }
 
 // ParseSecret parses an encrypted file in the clone.
@@ -104,17 +111,6 @@ func (m *Team) PublicKeyFile(name string) string {
 	file := filepath.Join(m.T.TempDir(), "key")
 	check(m.T, os.WriteFile(file, []byte(m.Keys[name].Public), 0o600))
 	return file
-}
-
-// RunGitStep runs the printed git command with the given index, and lets the node verify the result.
-func (m *Team) RunGitStep(output string, index int) {
-	m.T.Helper()
-	commands := regexp.MustCompile(`(?m)^ +git .*`).FindAllString(strings.ReplaceAll(output, "\\\n", ""), -1)
-	if len(commands) <= index {
-		m.T.Fatalf("git command %d is missing in:\n%s", index, output)
-	}
-	m.Sh(commands[index])
-	m.Sync()
 }
 
 // ReadableBy lists the encrypted files that sops decrypts with a signer's key.

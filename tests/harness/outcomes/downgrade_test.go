@@ -126,7 +126,7 @@ func TestStatusSaysThatNeitherImageRuns(t *testing.T) {
 		DataName: cluster.DataName{Deployment: Deployment, Volume: "uploads"}, BackupCause: cause, Node: "n1",
 		Saved: saved,
 	}})
-	restore := " && jaco bootstrap restore volume shop/uploads --backup " + saved.Format("2006-01-02T15:04:05")
+	restore := " && jaco bootstrap restore volume shop/uploads --backup " + saved.Format("2006-01-02T15:04:05") + " --sign"
 	if command := w.alarm(traffic.CodeNoEndpoint).Step.Command; !strings.HasSuffix(command, restore) {
 		t.Errorf("the alarm has the command %q", command)
 	}
