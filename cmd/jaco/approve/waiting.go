@@ -61,12 +61,14 @@ func (s *reviewSession) reviewWaiting(ctx context.Context, client *rpc.Client, r
 	return commandsErr
 }
 
-// waitingRequests describes the rollbacks that lack an approval. An empty unit selects all deployments.
+// waitingRequests describes the tags that lack an approval, except the commands that waitingCommands returns. An empty
+// unit selects all deployments.
 func waitingRequests(st *status.Status, unit string) (lines []string) {
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
 		for _, action := range d.Actions {
-			if action.Approve != "" && action.Action != signing.ActionExec && (unit == "" || unit == d.Name) {
+			isReviewable := action.Action == signing.ActionExec && action.Review != ""
+			if action.Approve != "" && !isReviewable && (unit == "" || unit == d.Name) {
 				lines = append(lines, terminal.Sanitize("The tag "+action.Tag+" waits for approval. To see how to approve it, run: jaco status "+d.DisplayName()))
 			}
 		}
