@@ -54,10 +54,13 @@ func (t editsTask) review(ctx context.Context, s *reviewSession) (err error) {
 	if s.sign {
 		e.workspace.catchUp(ctx)
 	}
-	hasPolicy, errPolicy := e.workspace.hasEdits(ctx, policyPaths)
-	hasOthers, errOthers := e.workspace.hasEdits(ctx, otherPaths)
-	if err := cmp.Or(errPolicy, errOthers); err != nil {
+	hasPolicy, err := e.workspace.hasEdits(ctx, policyPaths)
+	if err != nil {
 		return err
+	}
+	hasOthers, err := e.workspace.hasEdits(ctx, otherPaths)
+	if err != nil { // reviewOthers reports it, so that a conflict in a secret cannot delay the removal of a signer
+		hasOthers = true
 	}
 	if !hasPolicy && !hasOthers {
 		_, err := fmt.Fprintf(s.out, "Nothing to sign: this clone has no edit that %s lacks.\n", e.workspace.branch.Name)

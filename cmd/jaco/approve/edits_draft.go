@@ -80,7 +80,10 @@ func (e *editsReview) draftPolicy(ctx context.Context) (*editsDraft, error) {
 		return d, err
 	}
 	inForce := d.branch.trust
-	if isRestored := d.policy.Digest == inForce.Digest; isRestored || d.policy.Version > inForce.Version {
+	tip, invalid := fleet.OpenCommit(e.workspace.repo, d.commit.Parent)
+	hasWaitingPolicy := invalid != nil || tip.Written.Digest != inForce.Digest
+	isRestored := hasWaitingPolicy && d.policy.Digest == inForce.Digest
+	if isRestored || d.policy.Version > inForce.Version {
 		return d, nil
 	}
 	if edits.onBranch, err = d.withVersion(ctx, inForce.Version+1); err != nil {

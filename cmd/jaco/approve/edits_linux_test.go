@@ -309,3 +309,22 @@ func TestEditsWithoutANode(t *testing.T) {
 	wantParts(t, m.Type(signEdits), "shop starts", "Pushed", "No node has answered", "!error")
 	m.WantWaiting()
 }
+
+func TestUnusedKeyFileChangesTheVersion(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(1))
+	m.As("root").Sh("mkdir keys && cp " + m.PublicKeyFile("bob") + " keys/spare.pub")
+	wantParts(t, m.Type(signEdits), "+version: 2", "is in force", "!error")
+}
+
+func TestConflictInASecretDoesNotDelayThePolicy(t *testing.T) {
+	m := newEditingTeam(t, "rules: [{paths: ['deployments/**']}]\n")
+	const file = "deployments/shop/key.sops.txt"
+	m.As("root").SetSecret("first", file)
+	m.PushAll("root")
+	m.As("root").Run("", "bootstrap signer remove erin")
+	pushElsewhere(m, "bob", "git rm -q "+file)
+	wantParts(t, m.Type(signEdits), "Version 2 of the trust policy is in force", "git checkout HEAD -- FILE")
+	m.Sh("git checkout HEAD -- " + file)
+	wantParts(t, m.Type(signEdits), "Nothing to sign")
+	m.WantClean()
+}

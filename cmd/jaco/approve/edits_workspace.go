@@ -13,6 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
+const encryptedConflictHint = "An encrypted file cannot be merged: discard its edit with `git checkout HEAD -- FILE`, and make the edit again."
+
 // workspace reads the uncommitted edits of a clone, and applies them to the head of the deployed branch in memory.
 type workspace struct {
 	repo   *cli.Clone
@@ -85,7 +87,7 @@ func (w *workspace) edits(ctx context.Context, tops []string) (e cloneEdits, err
 	merged, conflicts, err := localgit.MergeTree(ctx, dir, w.branch.Commit, draft)
 	if err != nil || conflicts {
 		return e, cli.WithHint(fmt.Errorf("git cannot merge your edits with the newer commits of %s", w.branch.Revision),
-			"Your edits are unchanged. To resolve the conflict in this clone, run: "+status.PullCommand)
+			encryptedConflictHint+"\nYour edits are unchanged. To resolve the conflict in this clone, run: "+status.PullCommand)
 	}
 	e.onBranch, err = localgit.Diff(ctx, dir, w.branch.Commit, merged)
 	return e, err
@@ -99,7 +101,7 @@ func (w *workspace) head(ctx context.Context) (signing.Hash, error) {
 	}
 	if unmerged, _ := w.repo.Output(ctx, "ls-files", "--unmerged"); unmerged != "" { // other commands report a broken clone
 		return head, cli.WithHint(errors.New("this clone has an unresolved conflict"),
-			"`git status` lists the files. Edit them, and mark them as resolved with `git add`.")
+			"`git status` lists the files. Edit them, and mark them as resolved with `git add`.\n"+encryptedConflictHint)
 	}
 	fork, err := w.repo.MergeBase(ctx, head, w.branch.Commit)
 	if err != nil {

@@ -444,5 +444,8 @@ func (j *patchJob) printNextCommands(notes io.Writer, subject string) {
 		command += fmt.Sprintf(" --choose %d", number)
 	}
 	fmt.Fprintf(notes, "\nApply the patch, unless you just have:\n  %s | %s apply\n", command, git)
+	if slices.Equal(j.tree.changed(), []string{trustFile}) {
+		subject = "Update the trust policy"
+	}
 	fmt.Fprintf(notes, "Then review, sign and push it:\n  %s\n", worktree.SignCommand(j.tree.dir, subject))
 }
