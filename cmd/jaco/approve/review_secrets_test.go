@@ -42,11 +42,11 @@ func TestReviewSummarizesSecrets(t *testing.T) {
 	before := m.ParseSecret(file).ValuesDigest()
 	m.Sh("ssh-keygen -q -t ed25519 -N '' -f .git/frank")
 	added := m.Run("", "bootstrap signer add frank .git/frank.pub")
-	wantParts(t, added, "No service restarts")
+	wantParts(t, added, "frank can now read")
 	if !slices.Equal(before, m.ParseSecret(file).ValuesDigest()) {
 		t.Error("a new signer changes the encrypted values or the MAC")
 	}
-	m.As("root").RunGitStep(added, 0)
+	m.As("root").PushPolicy()
 	m.As("alice")
 	wantParts(t, m.Run("", "status plan --offline"), "!replaced", "!secrets.password")
 	review("a new reader", "  new readers: frank\n", "pay@prod is approved", "!starts", "!secrets.password", "!(data key)")

@@ -99,8 +99,8 @@ func TestSecretReaders(t *testing.T) {
 	wantParts(t, m.Run("", "status plan --offline"), "Readers of "+clitest.ProdFolder+"few.sops.txt: bob, the key age1")
 	m.PushAll("alice")
 	own := strings.TrimSpace(m.Run("", "status recipient shop@prod"))
-	wantParts(t, m.Run("", "audit review shop@prod --head HEAD --base HEAD~1"), "can read the new file "+file,
-		"neither a signer's nor the deployment's", "`jaco status recipient DEPLOYMENT`", "the key "+own)
+	wantParts(t, m.Run("", "audit review shop@prod --head HEAD --base HEAD~1"), "File "+file,
+		"new readers: ", "shop@prod", "!UNKNOWN", "!"+own)
 	wantParts(t, m.SetSecret("2", clitest.ProdFolder+"few.sops.txt"), "Readers: shop@prod, bob\n")
 
 	for _, signer := range []string{"erin", "bob"} { // bob's signature approves the entry, which still does not decrypt

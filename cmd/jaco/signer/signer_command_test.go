@@ -23,7 +23,7 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	wantParts(t, added, "dave can now read 4 more encrypted files", "may not approve it:\n     - deployments/vault/x.sops.env",
 		"run this command too:\n     - deployments/other/x.sops.env", "!review trust", "!error")
 	wantParts(t, m.ReadableBy("dave"), "app.sops.env", "root.sops.txt", "mongo.sops.env", "extra.sops.yaml", "!vault", "!other")
-	wantParts(t, m.SignPrinted(added), "\n  maria  ", "\n  mongo  ", "!\n  db  ", "!Next, ")
+	wantParts(t, m.SignPrinted(added), "new readers: dave", "!\n  maria  ", "!\n  mongo  ", "!\n  db  ", "!Next, ")
 	m.WantWaiting()
 	m.WantClean()
 	wantParts(t, m.Run("", "audit review shop --head HEAD --base HEAD~1"), "dave can now read 5 secrets", "(data key)", "!ENC[", "!BEGIN AGE", "!existing database")
