@@ -173,7 +173,7 @@ func TestPatchGrantsPrivilegesBesideAConflict(t *testing.T) {
 	patch, notes := m.ApplyPatch("status plan --offline --patch")
 	wantParts(t, patch, "cap:SYS_TIME", "backup-a", "!backup-b")
 	wantParts(t, notes, "  1. ", "Run: jaco status plan --offline --patch --choose NUMBER")
-	m.As("root").RunPrinted(notes, "git add trust.yaml")
+	m.As("root").SignPrinted(notes)
 	m.WantNoPatch("status plan --offline --patch", "choose a remedy")
 	m.ApplyPatch("status plan --offline --patch --choose 1")
 	wantCleanPlan(m)
@@ -189,8 +189,15 @@ func TestPatchGrantsMissingPrivileges(t *testing.T) {
 			patch, notes := m.ApplyPatch("status plan --offline --patch")
 			entry := map[bool]string{false: "shop", true: "shop, environments: [staging]"}[l.environments != nil]
 			wantParts(t, patch, "+version: 2", "+  - {deployment: "+entry+`, privileges: ["pid:host"]}`, "!a/deployments/", "!prod]")
-			wantParts(t, notes, "weakens isolation", "needs its own commit")
-			m.As("root").RunPrinted(notes, "git add trust.yaml")
+			wantParts(t, notes, "weakens isolation", "jaco audit review . --sign")
+			onlyPolicy := clitest.Person{Confirm: func(question string) string {
+				if strings.Contains(question, "change of trust") {
+					return "y"
+				}
+				return "n"
+			}}
+			m.As("root").AtTerminal(t.Context(), onlyPolicy, "audit", "review", ".", "--sign")
+			wantParts(t, m.Sh("git show origin/main:trust.yaml"), "pid:host")
 			m.WantWaiting()
 			wantParts(t, m.Sh("git status --porcelain"), file)
 			wantCleanPlan(m)
@@ -237,7 +244,7 @@ func TestPatchRaisesForgottenVersion(t *testing.T) {
 			patch, notes := m.ApplyPatch("status plan --offline --patch")
 			wantParts(t, patch, "-version: 1\n+version: 2\n root:")
 			wantCleanPlan(m)
-			m.As("root").RunPrinted(notes, "git add trust.yaml")
+			m.As("root").SignPrinted(notes)
 			m.WantWaiting()
 		})
 	}
