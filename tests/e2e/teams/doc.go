@@ -18,6 +18,8 @@
 // also removes the jobs' containers, and replaces the actions with the stand-ins in testdata, which really build and push.
 //
 // Two more tests run deploy.yaml with a receipt rule, and GitLab's pipeline.yaml in gitlab-ci-local.
+// TestPipelineWithOldCLI gives the runner the CLI of release 0.7.0. TestEffortOfATeam and TestEffortAlone type the routine
+// tasks at a terminal, and limit their command lines. They use a bare repository and PostgreSQL.
 // With -short, only the hardest team runs.
 //
 // To add a step, write a function and list it in teams_test.go, with the teams that take it. To run one team, pass a

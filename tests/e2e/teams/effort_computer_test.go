@@ -29,8 +29,8 @@ export PATH=%[1]q:"$PATH"
 exec nsenter --net=/run/netns/%[2]s -- sh -c "$*"
 `
 
-// computer is a person's laptop or a CI runner. At first it has jaco, sops, an SSH key and a login at the git host, but no
-// clone, no context and no settings for signing.
+// computer is a person's laptop or a CI runner. At first it has jaco, sops, an SSH key and a login at the git host,
+// but no clone, no context and no settings for signing.
 type computer struct {
 	trial *trial
 	key   *rig.Key

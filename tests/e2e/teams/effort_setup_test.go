@@ -186,6 +186,11 @@ func setUpBackups(tr *trial) {
 	if !slices.ContainsFunc(backups, isSaved) {
 		tr.t().Errorf("the database has no backup: %+v", backups)
 	}
+	// The verification runs in its own container, which must not disturb the next task's check for restarts.
+	tr.Eventually(waitTimeout, "a verified backup, and only the three replicas", func(st *status.Status) (bool, string) {
+		isVerified := func(b status.Backup) bool { return isSaved(b) && b.ProvedAt != nil }
+		return slices.ContainsFunc(st.Backups, isVerified) && len(tr.Containers()) == 3, fmt.Sprintf("%+v", st.Backups)
+	})
 }
 
 func addStaging(tr *trial) {

@@ -47,6 +47,7 @@ func TestEffortOfATeam(t *testing.T) {
 
 // TestEffortAlone is like TestEffortOfATeam for one person, who has only production.
 func TestEffortAlone(t *testing.T) {
+	stage.Full(t)
 	t.Parallel()
 	newTrial(t).measure(aloneCommandLimit, []task{
 		{"create-and-connect", createAndConnect},
