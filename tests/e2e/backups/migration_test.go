@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -87,10 +86,7 @@ func TestOldImageCannotReadTheData(t *testing.T) {
 	shell.Run("jaco status wiki --wait")
 	c.failUpdate(wikiFiles(3, "first attempt"))
 	step := c.failUpdate(wikiFiles(3, "second attempt"))
-	for _, next := range regexp.MustCompile(`(?m)^  ((?:git|jaco) .*)`).FindAllStringSubmatch(shell.Run(step.Command),
-		-1) {
-		shell.Run(next[1])
-	}
+	t.Log(shell.Run(step.Command + " --yes"))
 	c.awaitPage("schema 2: welcome\n")
 }
 

@@ -46,7 +46,7 @@ func TestCopyDumpToStaging(t *testing.T) {
 		return out
 	}
 	printed := run("jaco bootstrap environment add shop staging")
-	run(regexp.MustCompile(`(?m)^ {5}(git|jaco) .*`).FindAllString(printed, -1)...)
+	run(stage.SignCommand(t, printed))
 	run("jaco status shop@staging --wait")
 	c.SQL("shop", "CREATE TABLE orders AS SELECT 42")
 	run("jaco audit review shop@prod --backup --sign")

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -63,13 +62,12 @@ func newShop(t *testing.T, c *stage.Cluster) *shop {
 	return s
 }
 
-// printedCommand matches a command of a numbered step. The shell is on a node, so it needs no token.
-var printedCommand = regexp.MustCompile(`(?m)^ {5}((?:git|ssh-keygen|jaco audit|jaco bootstrap signer) .*)`)
-
-// follow runs a command, and the commands that it prints.
+// follow runs a command, and the commands that it prints. The shell is on a node, so it needs no token.
 func (s *shop) follow(command string) {
-	for _, printed := range printedCommand.FindAllStringSubmatch(s.alice.Run("yes | { "+command+"; }"), -1) {
-		s.follow(printed[1])
+	for _, printed := range stage.StepCommands(s.alice.Run("yes | { " + command + "; }")) {
+		if !strings.HasPrefix(printed, "jaco bootstrap token ") {
+			s.follow(printed)
+		}
 	}
 }
 

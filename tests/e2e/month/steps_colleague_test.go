@@ -20,13 +20,13 @@ func addAndRemoveColleague(m *month) {
 
 	m.alice.Write(map[string]string{"carol.pub": key.Public})
 	added := m.alice.Run("jaco bootstrap signer add carol ~/carol.pub")
-	m.runPrinted(m.alice, added, "git ")
+	signed := m.signAsPrinted(added)
 	m.wantText(m.approveEverything(m.bob), "carol can now read")
 	m.runPrinted(m.alice, added, "jaco bootstrap token ")
 	m.alice.Run("jaco bootstrap token --read --name carol-laptop --owner alice")
 	carol.Run(decrypt)
-	if strings.Contains(added, "No service restarts") && m.shop.checkServed() != before {
-		m.t.Errorf("the shop has restarted, although the command printed:\n%s", added)
+	if m.shop.checkServed() != before {
+		m.t.Errorf("a new reader has restarted the shop:\n%s", signed)
 	}
 	m.Check(m.Repo.Write(map[string]string{m.blog.file("notes/carol.md"): "carol has joined.\n"}))
 	m.push("Welcome carol")
@@ -38,7 +38,7 @@ func addAndRemoveColleague(m *month) {
 	m.wantText(removed, "PolicyOutdated until then:\n     - blog@prod\n", "# carol, owner: carol", "# carol-laptop, owner: alice", ": DB_PASSWORD")
 	own, _, _ := strings.Cut(removed, "These stay valid too")
 	m.runPrinted(m.alice, own, "jaco bootstrap token --revoke ")
-	m.runPrinted(m.alice, removed, "git ")
+	m.signAsPrinted(removed)
 	m.wantText(m.approveEverything(m.bob), "carol can no longer read")
 	m.shop.waitUntilServed()
 	m.Eventually(waitTimeout, "no approval and no token of carol to be in use", func(st *status.Status) (bool, string) {
@@ -72,6 +72,15 @@ func (m *month) runPrinted(shell *stage.Shell, output, prefix string) {
 	for _, command := range commands {
 		shell.Run(command)
 	}
+}
+
+// signAsPrinted lets alice sign and push her edits with the command in an output, and returns the review.
+func (m *month) signAsPrinted(output string) string {
+	m.t.Helper()
+	command := stage.SignCommand(m.t, output)
+	review := m.alice.Run(command + " --yes")
+	m.t.Logf("$ %s\n%s", command, review)
+	return review
 }
 
 // approveEverything approves all that waits, waits for the rollouts, and returns the review.

@@ -51,8 +51,7 @@ func revertImageWithData(m *month) {
 	m.shop.waitForRollout()
 
 	refusal, _ := m.alice.Try("jaco audit review shop@prod --rollback --hold --sign --yes")
-	m.alice.Run(printedCommand(m, refusal, "To revert the release"))
-	m.alice.Run("git push -q")
+	m.alice.Run(printedCommand(m, refusal, "To revert the release") + " --yes")
 	m.bob.Run("jaco audit review shop@prod --sign --yes")
 	m.shop.committed = good
 	m.shop.waitForRollout()

@@ -20,7 +20,7 @@ func addTeam(m *month) {
 	m.Check(m.Repo.Write(map[string]string{"keys/bot.pub": bot.Public}))
 	m.edit("trust.yaml", `(?m)^signers:`, "$0\n  bot: {class: bot, keys: [keys/bot.pub]}")
 	m.edit("trust.yaml", `approvals: 1}`, "approvals: 2}\n  - {paths: [\"deployments/*/images.env\"], signers: [bot, alice, bob], approvals: 1}")
-	m.runPrinted(m.alice, added, "git ")
+	m.signAsPrinted(added)
 	m.approveEverything(m.bob) // the running revisions have only alice's approval
 	m.bob.Run("git pull -q --ff-only && echo 1 | jaco bootstrap secret deployments/shop/secrets.sops.env NOTE && git restore deployments")
 

@@ -44,7 +44,7 @@ func addStaging(m *month) {
 	startStaging(m)
 	m.edit("trust.yaml", `approvals: 2}`, "approvals: 1}\n  - {paths: [\"deployments/**\"], environments: [prod], approvals: 2}")
 	m.pushTrust("Let one person change staging")
-	m.runPrinted(m.alice, m.alice.Run("jaco bootstrap signer add bot keys/bot.pub --bot shop@staging"), "git ")
+	m.signAsPrinted(m.alice.Run("jaco bootstrap signer add bot keys/bot.pub --bot shop@staging"))
 
 	first := release{build: m.shop.committed.build, message: "staging"}
 	m.alice.Run("jaco status --wait && git rm -rq " + m.staging.ownFile(""))
@@ -90,18 +90,18 @@ func startStaging(m *month) {
 // followEnvironmentSteps runs "jaco bootstrap environment add" and the commands that it prints, up to the approval. It returns
 // the number of alice's command lines. Bob gives the second approval.
 func followEnvironmentSteps(m *month, command string) (count int) {
-	out := m.alice.Run(command)
-	m.t.Logf("$ %s\n%s", command, out)
-	for _, match := range regexp.MustCompile(`(?m)^ {5}((?:git|jaco) .*)`).FindAllStringSubmatch(out, -1) {
-		line := match[1]
+	if !strings.Contains(command, " --sign") {
+		out := m.alice.Run(command)
+		m.t.Logf("$ %s\n%s", command, out)
+		command = stage.SignCommand(m.t, out)
 		count++
-		m.t.Logf("$ %s\n%s", line, m.alice.Run("echo test-secret | "+strings.Replace(line, "jaco audit", "yes | jaco audit", 1)))
-		if strings.HasPrefix(line, "jaco audit") {
-			m.bob.Run("yes | " + line)
-			break
-		}
 	}
-	return 1 + count
+	out, lines := m.alice.Sign(command)
+	m.t.Logf("$ %s\n%s", command, out)
+	if next := regexp.MustCompile(`Next, bob runs: (.*)`).FindStringSubmatch(out); next != nil {
+		m.bob.Run("yes | " + next[1])
+	}
+	return count + lines
 }
 
 // planNewService checks that the plan asks for a preview's limit on a new service, and that its advice ends the warning.
@@ -120,7 +120,7 @@ func previewPullRequest(m *month) {
 	running := m.Started(m.shop.name)
 	preview := &site{deployment: deployment{m: m, name: "shop--pr1", environment: "pr1"}}
 	followEnvironmentSteps(m, "jaco bootstrap environment add shop pr1 --preview --domain 'shop--{env}.test'")
-	m.runPrinted(m.alice, m.alice.Run("jaco bootstrap signer add bot keys/bot.pub --bot shop@pr1"), "git ")
+	m.signAsPrinted(m.alice.Run("jaco bootstrap signer add bot keys/bot.pub --bot shop@pr1"))
 	m.alice.Run("jaco status shop@pr1 --wait")
 	m.mustPrint("jaco status", `1 preview environment is free`)
 	planNewService(m, preview)

@@ -58,7 +58,8 @@ func TestAllLost(t *testing.T) {
 			t.Errorf("%s has a container before its data was restored: %v", deployment, placed.Names)
 		}
 	}
-	followSteps(t, c, first, said)
+	command := stage.SignCommand(t, said)
+	t.Logf("$ %s\n%s", command, first.Obey(c.Repo, command))
 	f.checkData()
 	if commits := rig.Must[string](t)(c.Repo.Git(t.Context(), "rev-list", "--count", before+"..HEAD")); commits != "1" {
 		t.Errorf("the recovery took %s commits, want 1", commits)
@@ -92,24 +93,6 @@ func (f *fleet) restoreWithRecoveryKey(on stage.Member, before string) {
 func advisesRestore(st *status.Status, deployment string) bool {
 	d := stage.Deployment(st, deployment)
 	return d != nil && strings.Contains(d.Reason, "write `x-jaco-restore: ")
-}
-
-// followSteps runs the commands that the output of `jaco bootstrap restore volumes` ends with.
-func followSteps(t *testing.T, c *stage.Cluster, on stage.Member, output string) {
-	t.Helper()
-	_, steps, _ := strings.Cut(output, "push the edits:\n")
-	for step := range strings.Lines(steps) {
-		var out string
-		switch step = strings.TrimSpace(step); step {
-		case "jaco status plan":
-			out = on.Jaco("status", "plan", c.Repo.Dir)
-		case "jaco status --wait":
-			out = on.Jaco("status", "--wait")
-		default:
-			out = rig.Must[string](t)(c.Repo.Shell(t.Context(), step))
-		}
-		t.Logf("$ %s\n%s", step, out)
-	}
 }
 
 // checkTagsRunOnce checks that no tag from before the loss took effect again, while a new tag does.

@@ -189,11 +189,11 @@ func (d *databases) addRecipes() {
 	}
 }
 
-// runGitSteps runs the git commands that a command has printed.
-func (d *databases) runGitSteps(output string) {
+// runSteps runs the printed command that signs the edits, and then the printed git commands.
+func (d *databases) runSteps(output string) {
 	d.t.Helper()
-	joined := strings.NewReplacer("\\\n", "", "&&\n", "&&").Replace(output)
-	for _, command := range regexp.MustCompile(`(?m)^ +git .*`).FindAllString(joined, -1) {
+	d.owner.Run(stage.SignCommand(d.t, output) + " --yes")
+	for _, command := range regexp.MustCompile(`(?m)^ +git .*`).FindAllString(strings.ReplaceAll(output, "&&\n", "&&"), -1) {
 		d.owner.Run(command)
 	}
 }
@@ -238,12 +238,12 @@ func TestRecipes(t *testing.T) {
 
 	bob := d.NewKey("bob")
 	d.owner.Write(map[string]string{"bob.pub": bob.Public})
-	d.runGitSteps(d.owner.Run("jaco bootstrap signer add bob ~/bob.pub --root"))
+	d.runSteps(d.owner.Run("jaco bootstrap signer add bob ~/bob.pub --root"))
 	d.owner.Run("jaco status --wait")
 	target := d.owner.Run("cat ~/target.yaml")
 	clone := d.Clone(bob)
 	d.owner = d.NewShell(t, d.Any(), bob, clone)
-	d.runGitSteps(d.owner.Run("jaco bootstrap signer remove alice"))
+	d.runSteps(d.owner.Run("jaco bootstrap signer remove alice"))
 	d.owner.Run("jaco audit review shop --sign --yes && jaco status --wait")
 	d.insert(25)
 	d.backUp()
@@ -264,7 +264,7 @@ func TestRecipes(t *testing.T) {
 	if t.Log(steps); !strings.Contains(steps, "shop/cache.1:/tmp") {
 		t.Error("the unnamed volume is not listed")
 	}
-	d.runGitSteps(steps)
+	d.runSteps(steps)
 	d.owner.Run("jaco status --wait")
 	d.wantRows("after the recovery", 125)
 }

@@ -2,7 +2,6 @@ package rollouts
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -91,9 +90,7 @@ func TestStagingJobRunsOnDemand(t *testing.T) {
 `, stage.PeerImage)})
 	shell := c.NewShell(t, c.Any(), c.Alice, c.Repo)
 	printed := shell.Run("jaco bootstrap environment add shop staging")
-	for _, line := range regexp.MustCompile(`(?m)^ {5}(git|jaco) .*`).FindAllString(printed, -1) {
-		shell.Run("yes | { " + line + "\n}")
-	}
+	shell.Run("yes | " + stage.SignCommand(t, printed))
 	shell.Run("jaco status shop@staging --wait")
 	added := time.Now()
 	c.Eventually(3*time.Minute, "a scheduled run in production", func(st *status.Status) (bool, string) {

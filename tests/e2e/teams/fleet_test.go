@@ -136,7 +136,7 @@ func (f *fleet) merge(p proposal) {
 	p.author.Run("git fetch -q && git reset -q --keep origin/main")
 }
 
-// push stands for "git push" in a guide or a printed step. A team that uses pull requests opens and merges one instead.
+// push stands for "git push" in a guide. A team that uses pull requests opens and merges one instead.
 func (f *fleet) push(author *person) {
 	f.cluster.T.Helper()
 	if f.merges == directPush {
@@ -196,36 +196,52 @@ func (f *fleet) ship(author, colleague *person, checks ...func(proposal)) {
 	f.merge(p)
 }
 
-// printedCommand matches a command of a numbered step.
-var printedCommand = regexp.MustCompile(`(?m)^ {5}((?:git|jaco|ssh-keygen) .*)`)
+// The lines in which a review of edits names the next step.
+var (
+	pushedBranch    = regexp.MustCompile(`Pushed \w+ to the branch (\S+)`)
+	beforeMerge     = regexp.MustCompile(`To approve it, .* runs: (.*)`)
+	afterMerge      = regexp.MustCompile(`After the merge, each approver runs: (.*)`)
+	nextApproval    = regexp.MustCompile(`Next, .* runs: (.*)`)
+	remainingReview = regexp.MustCompile(`Once the policy is in force, run: (.*)`)
+)
 
 // follow runs a root signer's command that edits the fleet, and then the steps that it prints.
 func (f *fleet) follow(root, colleague *person, command string) {
 	f.cluster.T.Helper()
-	out := strings.ReplaceAll(root.run(command), "\\\n", "")
-	for _, match := range printedCommand.FindAllStringSubmatch(out, -1) {
-		line, pushes := strings.CutSuffix(match[1], " && git push")
-		switch {
-		case strings.HasPrefix(line, "jaco audit review "):
-			for _, approver := range f.approvers(root, colleague) {
-				approver.run(line + " --yes")
+	var out string
+	if strings.Contains(command, " --sign") {
+		out = f.sign(root, colleague, command)
+	} else {
+		out = root.run(command)
+	}
+	for _, line := range stage.StepCommands(out) {
+		f.follow(root, colleague, line)
+	}
+}
+
+// sign runs a root signer's command that has --sign, and the reviews that it asks for. It merges each branch that the
+// command pushes. It returns the command's output.
+func (f *fleet) sign(root, colleague *person, command string) string {
+	f.cluster.T.Helper()
+	out, _ := root.Sign(command)
+	f.cluster.T.Log(fmt.Sprintf("%s$ %s\n%s", root.key.Name, command, out))
+	approve := func(step *regexp.Regexp, approvers ...*person) {
+		if match := step.FindStringSubmatch(out); match != nil {
+			for _, approver := range approvers {
+				approver.run(match[1] + " --yes")
 			}
-		case strings.HasPrefix(line, "jaco bootstrap signer "):
-			f.follow(root, colleague, line)
-		case strings.HasPrefix(line, "jaco bootstrap secret "):
-			root.run("echo a-test-value | " + line)
-		case pushes && strings.Contains(line, " trust.yaml"):
-			root.run(line)
-			f.pushTrust(root)
-			root.Run("jaco status --wait") // later steps need the policy in force
-		case pushes && strings.Contains(out, "The commit needs the usual approvals"):
-			root.run(line)
-			f.ship(root, colleague)
-		case pushes:
-			root.run(line)
-			f.push(root)
-		default:
-			root.Run(line)
 		}
 	}
+	if branch := pushedBranch.FindStringSubmatch(out); branch != nil {
+		request := f.gitea.OpenPullRequest(branch[1])
+		approve(beforeMerge, colleague)
+		f.gitea.Merge(request, string(f.merges))
+		approve(afterMerge, f.approvers(root, colleague)...)
+	}
+	approve(nextApproval, colleague)
+	root.Run("jaco status --wait") // later steps need the policy in force
+	if remaining := remainingReview.FindStringSubmatch(out); remaining != nil {
+		f.sign(root, colleague, remaining[1])
+	}
+	return out
 }

@@ -65,11 +65,18 @@ func (s *Shell) Run(line string) string {
 	t.Helper()
 	out, code := s.Try(line)
 	if code != 0 {
-		// A run's summary has only the first line of this message, so that line repeats the command's error.
-		lines := strings.Split(strings.TrimSpace(out), "\n")
-		t.Fatal(fmt.Sprintf("%s: exit code %d: %s\n%s\n%s", line, code, lines[len(lines)-1], out, s.cluster.Snapshot(25)))
+		s.fail(line, out, code)
 	}
 	return out
+}
+
+// fail ends the test after a failed command.
+func (s *Shell) fail(line, out string, code int) {
+	t := s.cluster.T
+	t.Helper()
+	// A run's summary has only the first line of this message, so that line repeats the command's error.
+	lines := strings.Split(strings.TrimSpace(out), "\n")
+	t.Fatal(fmt.Sprintf("%s: exit code %d: %s\n%s\n%s", line, code, lines[len(lines)-1], out, s.cluster.Snapshot(25)))
 }
 
 // Try is like Run, but returns the exit code.
