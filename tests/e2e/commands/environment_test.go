@@ -1,10 +1,5 @@
 package commands
 
-import (
-	"regexp"
-	"strings"
-)
-
 // checkEnvironmentAdd gives the shop a further environment with the printed commands. The environment needs a privilege.
 // No existing service may restart.
 func checkEnvironmentAdd(f *fleet) {
@@ -16,11 +11,7 @@ func checkEnvironmentAdd(f *fleet) {
 	before := f.containers()
 	r := f.run(f.alice, "jaco bootstrap environment add shop qa")
 	f.wantText(r, "Production does not restart.")
-	for _, line := range regexp.MustCompile(`(?m)^ {5}(git|jaco bootstrap secret|jaco status plan) .*`).FindAllString(r.stdout, -1) {
-		if f.run(f.alice, "echo token of qa | "+line); strings.Contains(line, "trust.yaml") {
-			f.settlePolicy()
-		}
-	}
+	f.followSteps(r, func() {})
 	f.deployments = append(f.deployments, added)
 	f.settle()
 	f.approveWaiting()

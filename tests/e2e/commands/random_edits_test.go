@@ -115,9 +115,6 @@ func (e *randomEditor) patch(string) randomEdit {
 	return randomEdit{command: "jaco status plan --patch 2>&1 >/dev/null"}
 }
 
-// printedStep matches the commands that edit, commit or push files.
-var printedStep = regexp.MustCompile(`(?m)^ {2,5}((?:git (?:add|commit|diff) |jaco bootstrap secret |jaco status plan --patch).*)`)
-
 // check runs an edit with its steps, and compares the node's specs. A command may refuse only if it then changes nothing.
 func (e *randomEditor) check(edit randomEdit) {
 	before, wasRolledBack := e.specs(), e.deployment(shop).RolledBackOnRequest
@@ -130,15 +127,7 @@ func (e *randomEditor) check(edit randomEdit) {
 		}
 		return
 	}
-	for _, step := range printedStep.FindAllStringSubmatch(strings.ReplaceAll(r.stdout, "\\\n", ""), -1) {
-		if isTemplate := strings.Contains(step[1], "FILE"); !isTemplate {
-			e.pushImageTag()
-			e.run(e.alice, "echo a token | "+step[1])
-		}
-		if strings.HasSuffix(step[1], "git push") {
-			e.settle()
-		}
-	}
+	e.followSteps(r, e.pushImageTag)
 	e.alice.Run("git add -A && git commit -q -S --allow-empty -m Edit && git pull -q --rebase -S && git push -q")
 	e.settle()
 	e.approveWaiting()

@@ -3,10 +3,12 @@ package commands
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
 // printedList returns the items of the list whose heading contains a text.
@@ -22,22 +24,23 @@ func printedList(r result, heading string) (items []string) {
 	return items
 }
 
-// changeSigners runs a signer command, and the git commands that it prints. It compares the predicted restarts and
-// outdated deployments with the node.
+// changeSigners runs a signer command, and the review that it prints. It declines the secrets at first, to check the policy's
+// effect separately. It compares the predicted restarts and outdated deployments with the node.
 func (f *fleet) changeSigners(arguments string) {
 	f.t.Helper()
 	f.approveWaiting() // so that only the command restarts services
 	before := f.containers()
 	r := f.run(f.alice, "jaco bootstrap signer "+arguments)
-	if f.node.Status().Sync.PendingOf(signing.TrustUnit) != nil {
-		f.wantText(r, "jaco audit review trust")
+	command := stage.SignCommand(f.t, r.stdout)
+	hasProposal := f.node.Status().Sync.PendingOf(signing.TrustUnit) != nil
+	policy := f.try(f.alice, "echo y | "+command)
+	f.t.Log(policy)
+	if hasProposal {
+		f.wantText(policy, "mallory", "Your other edits stay in this clone")
 	}
-	commands := regexp.MustCompile(`(?m)^ {5}git .*`).FindAllString(strings.ReplaceAll(r.stdout, "\\\n", ""), -1)
-	if len(commands) != 2 {
-		f.t.Fatalf("want one command for the policy, and one for the secrets:\n%s", r)
+	if pushes := strings.Count(policy.stdout, " to main\n"); pushes != 1 || f.alice.Run("git status --porcelain deployments") == "" {
+		f.t.Fatalf("want one question for the policy, and one for the secrets:\n%s", policy)
 	}
-
-	f.alice.Run(commands[0])
 	f.settlePolicy()
 	var predicted, outdated []string
 	for _, name := range printedList(r, "PolicyOutdated until then") {
@@ -48,19 +51,50 @@ func (f *fleet) changeSigners(arguments string) {
 	}
 	f.wantSame("the outdated deployments", predicted, outdated, r)
 
-	f.alice.Run(commands[1])
+	secrets := f.run(f.alice, "echo y | "+command)
+	f.t.Log(secrets)
 	f.settle()
 	f.approveWaiting()
-	f.wantApproved(r)
-	var restarts []string
-	for _, item := range printedList(r, "These services restart") {
-		name, service, _ := strings.Cut(item, "/")
-		restarts = append(restarts, unitOf(name, "")+"/"+service)
-	}
-	f.wantSame("the restarted services", restarts, f.replacedSince(before), r)
+	f.wantApproved(secrets)
+	f.wantSame("the restarted services", changedServices(secrets), f.replacedSince(before), secrets)
 	if len(f.effectsSince(before)) > 0 {
-		f.wantText(r, "ends its rollback")
+		f.wantText(secrets, "ends the requested rollback")
 	}
+}
+
+// The lines of a review that name deployments, some of their environments, and a service whose settings change.
+var (
+	reviewTitle      = regexp.MustCompile(`^(?:Change|Net change) of ([\w@-]+(?:, [\w@-]+)*)`)
+	environmentsLine = regexp.MustCompile(`^  In (.*):$`)
+	serviceLine      = regexp.MustCompile(`^ +([\w-]+)  \S`)
+)
+
+// changedServices returns the services that a review lists under "Effect", as DEPLOYMENT/SERVICE.
+func changedServices(r result) (services []string) {
+	var names, environments []string
+	isEffect := false
+	for line := range strings.SplitSeq(r.stdout, "\n") {
+		if title := reviewTitle.FindStringSubmatch(line); title != nil {
+			names = strings.Split(title[1], ", ")
+		}
+		if !strings.HasPrefix(line, " ") {
+			isEffect = line == "Effect:"
+			environments = nil
+		}
+		if only := environmentsLine.FindStringSubmatch(line); only != nil {
+			environments = strings.Split(only[1], ", ")
+		}
+		service := serviceLine.FindStringSubmatch(line)
+		if !isEffect || service == nil {
+			continue
+		}
+		for _, name := range names {
+			if _, environment := signing.SplitQualifiedName(name); environments == nil || slices.Contains(environments, environment) {
+				services = append(services, unitOf(name, "")+"/"+service[1])
+			}
+		}
+	}
+	return services
 }
 
 // wantAccess checks whether the node accepts a person as a signer, and whether the person can read the secrets.

@@ -87,21 +87,15 @@ func startStaging(m *month) {
 	checkOrders(m)
 }
 
-// followEnvironmentSteps runs "jaco bootstrap environment add" and the commands that it prints, up to the approval. It returns
+// followEnvironmentSteps runs "jaco bootstrap environment add --sign", and sets the missing secrets as printed. It returns
 // the number of alice's command lines. Bob gives the second approval.
-func followEnvironmentSteps(m *month, command string) (count int) {
-	if !strings.Contains(command, " --sign") {
-		out := m.alice.Run(command)
-		m.t.Logf("$ %s\n%s", command, out)
-		command = stage.SignCommand(m.t, out)
-		count++
-	}
-	out, lines := m.alice.Sign(command)
+func followEnvironmentSteps(m *month, command string) int {
+	out, count := m.alice.Sign(command)
 	m.t.Logf("$ %s\n%s", command, out)
 	if next := regexp.MustCompile(`Next, bob runs: (.*)`).FindStringSubmatch(out); next != nil {
 		m.bob.Run("yes | " + next[1])
 	}
-	return count + lines
+	return count
 }
 
 // planNewService checks that the plan asks for a preview's limit on a new service, and that its advice ends the warning.
@@ -119,7 +113,7 @@ func planNewService(m *month, preview *site) {
 func previewPullRequest(m *month) {
 	running := m.Started(m.shop.name)
 	preview := &site{deployment: deployment{m: m, name: "shop--pr1", environment: "pr1"}}
-	followEnvironmentSteps(m, "jaco bootstrap environment add shop pr1 --preview --domain 'shop--{env}.test'")
+	followEnvironmentSteps(m, "jaco bootstrap environment add shop pr1 --preview --domain 'shop--{env}.test' --sign")
 	m.signAsPrinted(m.alice.Run("jaco bootstrap signer add bot keys/bot.pub --bot shop@pr1"))
 	m.alice.Run("jaco status shop@pr1 --wait")
 	m.mustPrint("jaco status", `1 preview environment is free`)

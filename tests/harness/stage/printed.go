@@ -32,6 +32,12 @@ func StepCommands(out string) (commands []string) {
 	return commands
 }
 
+// MissingSecrets returns the commands that set the secrets for which a review has refused the edits.
+func MissingSecrets(out string) []string {
+	_, advice, _ := strings.Cut(out, "because they lack secrets")
+	return secretCommand.FindAllString(advice, -1)
+}
+
 // Sign runs a command line that has --sign, and confirms its questions. If the command reports missing secrets, Sign sets
 // them with the printed commands, and runs the review again. It returns all output, and the number of command lines.
 func (s *Shell) Sign(line string) (out string, lines int) {
@@ -41,8 +47,7 @@ func (s *Shell) Sign(line string) (out string, lines int) {
 	if code == 0 {
 		return out, 1
 	}
-	_, advice, _ := strings.Cut(out, "because they lack secrets")
-	secrets := secretCommand.FindAllString(advice, -1)
+	secrets := MissingSecrets(out)
 	if len(secrets) == 0 {
 		s.fail(line, out, code)
 	}
