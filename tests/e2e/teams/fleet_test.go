@@ -196,11 +196,12 @@ func (f *fleet) ship(author, colleague *person, checks ...func(proposal)) {
 	f.merge(p)
 }
 
-// The lines in which a review of edits names the next step.
+// The lines in which a review names the next step.
 var (
 	pushedBranch    = regexp.MustCompile(`Pushed \w+ to the branch (\S+)`)
 	beforeMerge     = regexp.MustCompile(`To approve it, .* runs: (.*)`)
 	afterMerge      = regexp.MustCompile(`After the merge, each approver runs: (.*)`)
+	repeatedReview  = regexp.MustCompile(`After the merge, run: (.*)`)
 	nextApproval    = regexp.MustCompile(`Next, .* runs: (.*)`)
 	remainingReview = regexp.MustCompile(`Once the policy is in force, run: (.*)`)
 )
@@ -225,23 +226,28 @@ func (f *fleet) sign(root, colleague *person, command string) string {
 	f.cluster.T.Helper()
 	out, _ := root.Sign(command)
 	f.cluster.T.Log(fmt.Sprintf("%s$ %s\n%s", root.key.Name, command, out))
-	approve := func(step *regexp.Regexp, approvers ...*person) {
-		if match := step.FindStringSubmatch(out); match != nil {
-			for _, approver := range approvers {
-				approver.run(match[1] + " --yes")
-			}
-		}
-	}
 	if branch := pushedBranch.FindStringSubmatch(out); branch != nil {
 		request := f.gitea.OpenPullRequest(branch[1])
-		approve(beforeMerge, colleague)
+		review := colleague.approve(beforeMerge, out)
 		f.gitea.Merge(request, string(f.merges))
-		approve(afterMerge, f.approvers(root, colleague)...)
+		for _, approver := range f.approvers(root, colleague) {
+			approver.approve(afterMerge, out)
+		}
+		colleague.approve(repeatedReview, review)
 	}
-	approve(nextApproval, colleague)
+	colleague.approve(nextApproval, out)
 	root.Run("jaco status --wait") // later steps need the policy in force
 	if remaining := remainingReview.FindStringSubmatch(out); remaining != nil {
 		f.sign(root, colleague, remaining[1])
+	}
+	return out
+}
+
+// approve runs each command that a pattern finds in a review, and returns their output.
+func (p *person) approve(step *regexp.Regexp, review string) (out string) {
+	p.cluster.T.Helper()
+	for _, match := range step.FindAllStringSubmatch(review, -1) {
+		out += p.run(match[1] + " --yes")
 	}
 	return out
 }
