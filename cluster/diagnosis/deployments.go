@@ -64,11 +64,18 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, isPendi
 	if accepted != nil {
 		state.Target = hashText(accepted.Revision)
 		state.Signers = append(state.Signers, signersOf(accepted)...)
+		if accepted.Desired != nil {
+			state.KeptDigests = string(accepted.Desired.KeptDigests)
+		}
 		if len(in.View.Environments) > 0 {
 			state.UnfitImages = unfitImages(accepted, recorded)
 		}
 		if earlier := accepted.Previous.Find(recorded.Converged); earlier != nil && state.Revision != state.Target {
 			state.RevisionSigners = signersOf(earlier)
+		}
+		if shown := accepted.Find(cmp.Or(recorded.Converged, accepted.Revision)); shown != nil {
+			state.Subject = shown.Subject
+			state.RevisionAt = shown.RequestedAt
 		}
 		if accepted.RunsEarlierRevision(recorded) {
 			running = accepted.RollbackTarget(recorded)

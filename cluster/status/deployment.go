@@ -28,13 +28,18 @@ type Deployment struct {
 	Target   string   `json:"target"`
 	Signers  []string `json:"signers"` // of Target
 	// RevisionSigners is set if Revision is not Target, and the node still has that revision.
-	RevisionSigners []string   `json:"revision_signers,omitempty"`
-	Sync            SyncAxis   `json:"sync"`
-	Health          HealthAxis `json:"health"`
-	Reason          string     `json:"reason"`
-	Code            Code       `json:"code,omitempty"`
-	Outcome         Outcome    `json:"outcome,omitzero"`
-	Services        []Service  `json:"services"`
+	RevisionSigners []string `json:"revision_signers,omitempty"`
+	// Subject and RevisionAt describe Revision, or Target if no revision has converged. Subject is the first line of the
+	// commit message. RevisionAt is the date of the commit, or of its approval if that came later.
+	Subject    string    `json:"subject,omitempty"`
+	RevisionAt time.Time `json:"revision_at,omitzero"`
+
+	Sync     SyncAxis   `json:"sync"`
+	Health   HealthAxis `json:"health"`
+	Reason   string     `json:"reason"`
+	Code     Code       `json:"code,omitempty"`
+	Outcome  Outcome    `json:"outcome,omitzero"`
+	Services []Service  `json:"services"`
 	// Ignored lists the fields in the deployment's files that are parsed but have no effect, and the
 	// warnings about those files.
 	Ignored []IgnoredField `json:"ignored"`
@@ -57,6 +62,8 @@ type Deployment struct {
 	AwaitsPerson bool `json:"awaits_person,omitempty"`
 	// KeptServices lists the services that a rollback has left on a newer revision, to protect their data.
 	KeptServices []string `json:"kept_services,omitempty"`
+	// KeptDigests is desired.Deployment.KeptDigests of Target. A client needs it to compute the spec hashes of the replicas.
+	KeptDigests string `json:"kept_digests,omitempty"`
 	// DataWaits lists the reasons why services cannot start on their data, with the remedies.
 	DataWaits []verified.Verdict `json:"data_waits,omitempty"`
 	// Warnings lists the warnings that concern the deployment's data, images or ingress nodes.
