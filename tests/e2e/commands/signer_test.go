@@ -33,7 +33,7 @@ func (f *fleet) changeSigners(arguments string) {
 	r := f.run(f.alice, "jaco bootstrap signer "+arguments)
 	command := stage.SignCommand(f.t, r.stdout)
 	hasProposal := f.node.Status().Sync.PendingOf(signing.TrustUnit) != nil
-	policy := f.try(f.alice, "echo y | "+command)
+	policy := f.try(f.alice, `printf "y\nn\n" | `+command)
 	f.t.Log(policy)
 	if hasProposal {
 		f.wantText(policy, "mallory", "Your other edits stay in this clone")

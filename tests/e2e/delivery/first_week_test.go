@@ -62,8 +62,7 @@ func newOffice(t *testing.T) *office {
 		shop + "env/prod/login.yaml": "secrets:\n  users: {file: env/prod/users.sops.txt}\n", shop + "env/prod/jaco.yaml": adminRoutes(", auth: {basic: users}"),
 		stage.Path("hello"): release("1", nil),
 	})
-	o.approve("bob", "shop@prod")
-	o.approve("bob", "hello")
+	wantInOrder(t, o.approve("bob", "shop@prod"), "Change of hello", "Change of shop")
 	c.Member(0).Converge()
 	return o
 }
@@ -116,7 +115,7 @@ func (o *office) obey(signer string, args ...string) string {
 
 func (o *office) approve(signer, deployment string) string {
 	o.T.Helper()
-	return o.run(signer, regexp.MustCompile(`jaco audit review \S+ --sign`).FindString(o.Member(1).Jaco("status", deployment)))
+	return o.run(signer, regexp.MustCompile(`jaco audit review --sign`).FindString(o.Member(1).Jaco("status", deployment)))
 }
 
 // request sends a request from a node's own network namespace, and returns the status code and the body.

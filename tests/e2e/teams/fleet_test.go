@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -30,6 +31,13 @@ func (p *person) run(line string) string {
 	out := p.Run(line)
 	p.cluster.T.Log(fmt.Sprintf("%s$ %s # %.1fs\n%s", p.key.Name, line, time.Since(start).Seconds(), out))
 	return out
+}
+
+// confirmAtTerminal runs a command at a terminal, and answers one question with yes.
+func (p *person) confirmAtTerminal(line string) string {
+	p.cluster.T.Helper()
+	out := p.run("echo y | NO_COLOR=1 script -qec " + status.ShellQuote(line) + " /dev/null")
+	return strings.ReplaceAll(out, "\r\n", "\n")
 }
 
 func (p *person) pull() {

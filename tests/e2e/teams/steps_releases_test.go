@@ -44,7 +44,7 @@ func (tm *team) expectInProduction() {
 	tm.production.version = tm.staging.version
 }
 
-// signRelease runs the guide's command as the first approver. The second approver finds the release with jaco audit review.
+// signRelease runs the guide's command as the first approver. The second approver runs the command that status prints.
 // Only the last approver may change the branch. The result is the last output.
 func signRelease(tm *team) (out string) {
 	tm.T.Helper()
@@ -54,21 +54,18 @@ func signRelease(tm *team) (out string) {
 		if tm.fleet.head() != head {
 			tm.t().Fatal("the release has reached the branch before its last approval")
 		}
-		if i > 0 {
-			approver.Run("jaco audit review") // makes the cluster poll
-			shown := approver.Run("jaco status shop@prod")
-			review := regexp.MustCompile(`shop@prod: a release is approved by bob.*\s+To review it, run: (.*)`).FindStringSubmatch(shown)
-			if review == nil {
-				tm.t().Fatal("status does not list the release:\n" + shown)
-			}
-			listed := approver.run(review[1])
-			match := regexp.MustCompile(`waits for you. To review it, run: (.*)`).FindStringSubmatch(listed)
-			if match == nil {
-				tm.t().Fatal("the review does not list the release:\n" + listed)
-			}
-			command = match[1]
+		if i == 0 {
+			out = approver.run(command + " --yes")
+			continue
 		}
-		out = approver.run(command + " --yes")
+		approver.Run("jaco audit review") // makes the cluster poll
+		shown := approver.Run("jaco status shop@prod")
+		review := regexp.MustCompile(`shop@prod: a release is approved by bob.*\s+To approve it, run: (.*)`).FindStringSubmatch(shown)
+		if review == nil {
+			tm.t().Fatal("status does not list the release:\n" + shown)
+		}
+		wantText(tm.T, approver.run("jaco audit review"), "waits for you")
+		out = approver.confirmAtTerminal(review[1])
 	}
 	return out
 }
