@@ -39,7 +39,11 @@ func makeCommonChanges(tm *team, name string) {
 
 	limitSignatures(tm, "a new secret", 2, func() { addSecret(tm, name) })
 
-	limitSignatures(tm, "a new colleague", 4, func() {
+	limit := 4
+	if tm.protected && tm.merges != directPush {
+		limit++ // --sign adds the author's tag to the pull request with the secrets
+	}
+	limitSignatures(tm, "a new colleague", limit, func() {
 		tm.alice.Write(map[string]string{"new.pub": tm.NewKey(name).Public})
 		tm.fleet.follow(tm.alice, tm.bob, "jaco bootstrap signer add "+name+" ~/new.pub")
 	})
