@@ -113,12 +113,19 @@ func unknownReadersError(file string, keys []string, inForce, written *signing.T
 
 // checkPrivileges returns an error if an edited deployment needs a privilege that trust.yaml does not grant. The forecast
 // finds that only with the last approval.
-func checkPrivileges(d *editsDraft) error {
+func checkPrivileges(d *editsDraft, node *rpc.Position) error {
 	tree, invalid := fleet.OpenCommit(d.branch.repo, d.id)
 	if invalid != nil {
 		return nil //nolint:nilerr // an invalid trust.yaml on the branch must not block other edits
 	}
 	drafts, _ := tree.AllDrafts() // the review reports invalid files
+	if node != nil && drafts != nil {
+		// AllDrafts treats each environment as a cluster's first, which gets the grants that name no environment.
+		onNode, _ := tree.Drafts(node.Environments)
+		for _, draft := range onNode {
+			drafts[draft.String()] = draft
+		}
+	}
 	for _, tag := range d.group.tags {
 		draft, found := drafts[tag.scope]
 		if !found {

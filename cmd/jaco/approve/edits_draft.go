@@ -117,7 +117,7 @@ func (e *editsReview) draftOthers(ctx context.Context) (*editsDraft, error) {
 	if err := e.checkReaders(ctx, d); err != nil {
 		return nil, err
 	}
-	if err := checkPrivileges(d); err != nil {
+	if err := checkPrivileges(d, e.node); err != nil {
 		return nil, err
 	}
 	return d, e.showWholeNewEnvironments(d)
