@@ -42,11 +42,11 @@ func (a actions) pushTag(t *testing.T, key *rig.Key, name, message string) {
 	a.Check(a.Repo.Push(t.Context(), "refs/tags/"+name))
 }
 
-// follow runs the review that "jaco status" prints for a deployment, with a signer's key, and returns its output.
+// follow runs the retry that "jaco status" prints for a deployment, with a signer's key, and returns its output.
 func (a actions) follow(t *testing.T, key *rig.Key, deployment string) string {
 	t.Helper()
 	out := a.Any().Jaco("status", deployment)
-	line := regexp.MustCompile(`jaco audit review .*--sign`).FindString(out)
+	line := regexp.MustCompile(`jaco audit review \S+ --retry --sign`).FindString(out)
 	if line == "" {
 		t.Fatalf("status prints no command:\n%s", out)
 	}
