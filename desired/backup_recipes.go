@@ -11,14 +11,26 @@ const (
 	MariaDB    Database = "MariaDB"
 )
 
-// The recipes read the variables of the official images, so they need no edit. They drop owners, grants and
-// definers, so that a backup can be restored after the user has changed.
+// The recipes read the variables of the official images, so they need no edit. They skip the users that no
+// longer exist, so that a backup can be restored after the user has changed.
 const (
 	postgresRecipe = `x-jaco-backup:
   schedule: "15 3 * * *"
-  dump: {command: "pg_dump -Fc -U $${POSTGRES_USER:-postgres} $$POSTGRES_DB"}
+  dump:
+    command: |
+      export PGUSER=$${POSTGRES_USER:-postgres}
+      export PGDATABASE=$${POSTGRES_DB:-$$PGUSER}
+      others=$$(psql -Atc "select datname from pg_database where not datistemplate
+        and datname not in ('postgres', current_database()) and not exists (select from pg_stat_user_tables)")
+      [ -z "$$others" ] || { echo "$$PGDATABASE has no tables; set POSTGRES_DB to one of:" $$others >&2; exit 1; }
+      pg_dump -Fc
   verify:
-    restore: "pg_restore --clean --if-exists --no-owner --no-acl -U $${POSTGRES_USER:-postgres} -d $${POSTGRES_DB:-$${POSTGRES_USER:-postgres}}"
+    restore: |
+      export PGUSER=$${POSTGRES_USER:-postgres}
+      log=$$(pg_restore --clean --if-exists -d $${POSTGRES_DB:-$$PGUSER} 2>&1) && exit
+      echo "$$log" >&2
+      echo "$$log" | grep -q 'errors ignored' &&
+        ! echo "$$log" | grep '^pg_restore: error' | grep -qv 'role ".*" does not exist'
 `
 	mariaDBRecipe = `x-jaco-backup:
   schedule: "15 3 * * *"

@@ -20,6 +20,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/docker/guard"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // FindVolume implements engine.Engine.
@@ -67,7 +68,7 @@ func (e *Engine) ListVolumes(ctx context.Context) ([]engine.Volume, error) {
 	for _, v := range res.Items {
 		isForeign := v.Labels[engine.LabelCluster] != e.cluster // the agent checks its own volumes when it measures them
 		out = append(out, engine.Volume{Name: v.Name, Driver: v.Driver, Options: v.Options, Labels: v.Labels,
-			Empty: isForeign && isEmpty(v), Mark: markOf(v)})
+			Empty: isForeign && hasNoData(v), Mark: markOf(v)})
 	}
 	return out, nil
 }
@@ -78,7 +79,7 @@ func (e *Engine) IsVolumeEmpty(ctx context.Context, name string) (bool, error) {
 	if err != nil {
 		return false, translate(err)
 	}
-	return isEmpty(res.Volume), nil
+	return hasNoData(res.Volume), nil
 }
 
 // isEmpty reports whether a volume is an empty local directory. It returns false for a volume with
@@ -95,6 +96,15 @@ func isEmpty(v volume.Volume) bool {
 	defer directory.Close()
 	_, err = directory.Readdirnames(1)
 	return errors.Is(err, io.EOF)
+}
+
+// hasNoData is like isEmpty, but ignores the directory lost+found of a new file system.
+func hasNoData(v volume.Volume) bool {
+	if v.Driver != "local" || len(v.Options) > 0 {
+		return false
+	}
+	_, err := os.Stat(v.Mountpoint) // jacod may not see Docker's directory
+	return err == nil && localContent(v.Mountpoint) == cluster.PathEmpty
 }
 
 // RemoveVolume implements engine.Engine.

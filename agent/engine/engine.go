@@ -463,7 +463,7 @@ func (e ResponseError) Error() string { return string(e) }
 
 // VolumeChecker is implemented by an Engine that can see the files of its volumes.
 type VolumeChecker interface {
-	// IsVolumeEmpty reports whether a volume is a local directory without any entry.
+	// IsVolumeEmpty reports whether a volume is a local directory without any entry but lost+found.
 	IsVolumeEmpty(ctx context.Context, name string) (bool, error)
 }
 

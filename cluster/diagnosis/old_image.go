@@ -111,7 +111,7 @@ func restoreStep(v *verified.View, a, old *verified.Accepted, backups map[string
 			Command: "jaco status backups " + name,
 		}
 	}
-	commands := []string{status.PullCommand}
+	commands := []string{status.CleanPullCommand}
 	if revert, isSafe := revertTo(v, a, old); isSafe { // otherwise the restore says which files to return
 		commands = append(commands, revert.StageCommand())
 	}

@@ -34,7 +34,7 @@ func (c content) compile(options desired.Options) (*desired.Deployment, error) {
 
 // compileAccepted compiles content that this release or an earlier release has accepted.
 func (c content) compileAccepted() (*desired.Deployment, error) {
-	d, err := c.compile(desired.Options{Ungated: true})
+	d, err := c.compile(desired.Options{Ungated: true, IgnoreReaders: true}) // like a Draft, so that the two compare
 	if err == nil {
 		return d, nil
 	}

@@ -22,7 +22,7 @@ func summarizeSecret(name string, oldData, newData []byte, trust *signing.Trust)
 	if len(oldData) > 0 && len(newData) > 0 {
 		hasOnlyNewMAC := values == "" && !bytes.Equal(before.ValuesDigest(), after.ValuesDigest())
 		isReordered := !slices.Equal(commonKeys(before, after), commonKeys(after, before))
-		if hasOnlyNewMAC || isReordered || before.Version() != after.Version() {
+		if hasOnlyNewMAC || isReordered || replacesEntry(before, after) || before.Version() != after.Version() {
 			return ""
 		}
 	}
@@ -38,6 +38,18 @@ func summarizeSecret(name string, oldData, newData []byte, trust *signing.Trust)
 		parts = append(parts, "removed readers: "+readerNames(lost, trust, "the key "))
 	}
 	return strings.Join(parts, "; ")
+}
+
+// replacesEntry reports whether a reader has another encrypted data key, although a value still uses the old data key.
+// That reader may no longer be able to decrypt the file.
+func replacesEntry(before, after *sops.File) bool {
+	was, now := before.Ciphertexts(), after.Ciphertexts()
+	keepsDataKey := slices.ContainsFunc(after.Keys(), func(key string) bool { return was[key] == now[key] })
+	return keepsDataKey && slices.ContainsFunc(after.WrappedKeys(), func(entry sops.WrappedKey) bool {
+		return slices.ContainsFunc(before.WrappedKeys(), func(old sops.WrappedKey) bool {
+			return old.Recipient == entry.Recipient && old != entry
+		})
+	})
 }
 
 // parseRegular is like sops.ParseRegular, but returns a file without values and readers if there is no data.

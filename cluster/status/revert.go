@@ -9,6 +9,9 @@ import (
 // PullCommand updates a clone, and keeps its edits.
 const PullCommand = "git pull -q --rebase --autostash -S"
 
+// CleanPullCommand updates a clone, and first moves its edits to git's stash. A revert would overwrite them, or sign them too.
+const CleanPullCommand = "git stash -u && git pull -q --rebase -S"
+
 // PushCommand pushes a new commit, also if a bot has pushed meanwhile.
 const PushCommand = PullCommand + " && git push"
 
@@ -34,7 +37,7 @@ type Revert struct {
 // Command returns the command that shows the revert, and signs and pushes it after a confirmation.
 func (r Revert) Command() string {
 	message := "Return " + signing.QualifiedName(r.Folder, r.Environment) + " to " + r.To.Short()
-	return PullCommand + " && " + r.StageCommand() + " && " + SignEditsCommand(message)
+	return CleanPullCommand + " && " + r.StageCommand() + " && " + SignEditsCommand(message)
 }
 
 // StageCommand returns the command that only changes and stages the files.

@@ -105,10 +105,10 @@ func unknownReadersError(file string, keys []string, inForce, written *signing.T
 			names = append(names, readers.Name(key, inForce))
 		}
 	}
-	problem := fmt.Sprintf("nothing was pushed, because %s has readers that the trust policy in force lacks: %s", file, strings.Join(names, ", "))
+	problem := fmt.Sprintf("nothing was pushed, because %s has readers who may not approve it under the trust policy in force: %s", file, strings.Join(names, ", "))
 	return cli.WithHint(errors.New(review.Printable(problem)),
 		"If a change of trust.yaml waits, `jaco audit review trust` shows it. If a key belongs to another cluster, select\n"+
-			"that cluster with --context. To share the file with a key that is no signer's, commit and push it with git.")
+			"that cluster with --context. To share the file anyway, commit and push it with git.")
 }
 
 // checkPrivileges returns an error if an edited deployment needs a privilege that trust.yaml does not grant. The forecast

@@ -1,12 +1,16 @@
 package approve_test
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/clitest"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -210,7 +214,7 @@ func TestSecretsWaitForThePolicy(t *testing.T) {
 	dave := clitest.SSHRecipient(m.Keys["dave"].Public)
 	out := m.Type("bootstrap signer add dave " + m.PublicKeyFile("dave") + " --sign")
 	wantParts(t, out, "Next, bob runs: jaco audit review --sign", "Your other edits stay in this clone", "!error")
-	wantParts(t, m.Type(signEdits), "has readers that the trust policy in force lacks: dave", "!Pushed")
+	wantParts(t, m.Type(signEdits), "has readers who may not approve it under the trust policy in force: dave", "!Pushed")
 	wantParts(t, onOrigin(m, file), "!"+dave)
 
 	wantParts(t, m.As("bob").Type("audit review --sign"), "Pushed the tag")
@@ -223,7 +227,7 @@ func TestSecretForAStrangerIsNotPushed(t *testing.T) {
 	m := clitest.NewStagingTeam(t)
 	guest := clitest.SSHRecipient(m.Keys["guest"].Public)
 	args := []string{"bootstrap", "secret", clitest.ProdFolder + "a.sops.txt", "--age", guest, "--sign", "--yes"}
-	wantParts(t, m.JacoReading(t, strings.NewReader("value"), args), "has readers that the trust policy in force lacks", "!Pushed")
+	wantParts(t, m.JacoReading(t, strings.NewReader("value"), args), "has readers who may not approve it under the trust policy in force", "!Pushed")
 }
 
 func TestRemovalAsksForTheValuesThatThePersonKnows(t *testing.T) {
@@ -327,4 +331,91 @@ func TestConflictInASecretDoesNotDelayThePolicy(t *testing.T) {
 	m.Sh("git checkout HEAD -- " + file)
 	wantParts(t, m.Type(signEdits), "Nothing to sign")
 	m.WantClean()
+}
+
+func TestNewSignerGetsNoSecretThatAnEditedRuleWithholds(t *testing.T) {
+	const addRule = `sed -i '/^  - {paths:/a\  - {paths: ["deployments/**"], environments: [prod], signers: [root, alice]}' trust.yaml`
+	for _, order := range []string{"rule first", "signer first"} {
+		t.Run(order, func(t *testing.T) {
+			m := newEditingTeam(t, "rules:\n  - {paths: ['deployments/**']}\n", "prod", "staging")
+			const file = clitest.ProdFolder + "key.sops.txt"
+			m.As("root").SetSecret("value", file)
+			m.PushAll("root")
+			if order == "rule first" {
+				m.Sh(addRule)
+			}
+			m.AddSigner("dave", "")
+			if order == "signer first" {
+				m.Sh(addRule)
+			}
+			wantParts(t, m.Type(signEdits), "trust policy is in force")
+			wantParts(t, onOrigin(m, file), "!"+clitest.SSHRecipient(m.Keys["dave"].Public))
+		})
+	}
+}
+
+func TestScriptDoesNotPushAnUntrackedFile(t *testing.T) {
+	m := clitest.NewStagingTeam(t)
+	defer m.Deploy()()
+	const command = "bootstrap secret " + clitest.ProdFolder + "key.sops.txt --sign --yes"
+	m.Sh("echo plaintext > " + clitest.ProdFolder + "key")
+	wantParts(t, m.Run("plaintext", command), "would also push the untracked file "+clitest.ProdFolder+"key", "!Pushed")
+	m.Sh("rm " + clitest.ProdFolder + "key")
+	wantParts(t, m.Run("plaintext", command), "Pushed", "!error")
+}
+
+func TestEditsBesideAnIgnoredFolder(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(1))
+	m.AddSigner("dave", "")
+	m.Type(signEdits)
+	m.As("alice").Sh("echo keys >> .git/info/exclude && " + editA)
+	wantParts(t, m.Type(signEdits), "Pushed", "!error")
+}
+
+func TestRevertKeepsLocalEdits(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(1))
+	revert := status.Revert{Folder: "shop", To: m.Node.Tip}
+	m.Edit(clitest.ShopFile, "s/a0/a1/").Push()
+	m.Sh("sed -i s/b0/draft/ " + clitest.ShopFile + " && echo draft > deployments/shop/new.conf")
+	gitCommands, review, _ := strings.Cut(revert.Command(), " && jaco ")
+	m.Sh(gitCommands)
+	wantParts(t, m.Type(review), "+      A: a0", "!draft", "Pushed")
+	wantParts(t, m.Sh("git stash pop -q && cat deployments/shop/new.conf "+clitest.ShopFile), "draft\n", "B: draft")
+}
+
+func TestInterruptEndsAQuestion(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(1))
+	m.Sh(editA)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	_, input := clitest.OpenTerminal(t)
+	screen := writerFunc(func(text []byte) {
+		if strings.HasSuffix(string(text), "[y/N] ") {
+			interrupt()
+		}
+	})
+	if err := m.ExecuteContext(ctx, t, input, screen, strings.Fields(signEdits)); !errors.Is(err, context.Canceled) {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+type writerFunc func([]byte)
+
+func (f writerFunc) Write(text []byte) (int, error) {
+	f(text)
+	return len(text), nil
+}
+
+func TestReviewShowsAReplacedDataKey(t *testing.T) {
+	m := clitest.NewStagingTeam(t)
+	const file = clitest.ProdFolder + "key.sops.txt"
+	m.SetSecret("value", file)
+	m.PushAll("alice")
+	entries := m.ParseSecret(file).WrappedKeys()
+	quoted := func(text string) string { return string(rig.Must[[]byte](t)(json.Marshal(text))) }
+	text := strings.Replace(m.Sh("cat "+file), quoted(entries[0].Armored), quoted(entries[1].Armored), 1)
+	text = strings.Replace(text, entries[len(entries)-1].Recipient, clitest.SSHRecipient(m.Keys["erin"].Public), 1)
+	check(t, m.Write(map[string]string{file: strings.TrimSpace(text) + "\n"}))
+	m.PushAll("erin")
+	wantParts(t, m.Run("", "audit review shop@prod"), "(data key)")
 }

@@ -25,7 +25,8 @@ func (r *clusterReviewer) firstUnit() string {
 	return ""
 }
 
-// limitToFirstChange removes each change that has a commit which the change of r.firstUnit lacks. Each group has one change.
+// limitToFirstChange removes each change that has a commit which the change of r.firstUnit lacks, apart from
+// a bot's builds. Each group has one change.
 func (r *clusterReviewer) limitToFirstChange(groups []reviewGroup) []reviewGroup {
 	first := r.firstUnit()
 	if first == "" {
@@ -36,9 +37,9 @@ func (r *clusterReviewer) limitToFirstChange(groups []reviewGroup) []reviewGroup
 	if at := slices.IndexFunc(groups, isFirst); at >= 0 {
 		commits = groups[at].sections[0].Commits
 	}
-	isOther := func(c review.Commit) bool { return !slices.Contains(commits, c) }
 	return slices.DeleteFunc(groups, func(g reviewGroup) bool {
 		change := g.sections[0]
+		isOther := func(c review.Commit) bool { return !slices.Contains(commits, c) && !r.isBuildOfBot(change.Name, c) }
 		isSame := len(change.Commits) > 0 && !change.MoreCommits && !slices.ContainsFunc(change.Commits, isOther)
 		if isFirst(g) || isSame {
 			return false
@@ -46,6 +47,23 @@ func (r *clusterReviewer) limitToFirstChange(groups []reviewGroup) []reviewGroup
 		r.omit(g.unit)
 		return true
 	})
+}
+
+// isBuildOfBot reports whether a commit only sets a deployment's image tags, and is by a bot that may do so.
+func (r *clusterReviewer) isBuildOfBot(scope string, c review.Commit) bool {
+	isBot := slices.ContainsFunc(r.trust.Signers, func(s signing.Signer) bool { return s.Name == c.Signer && s.Class == signing.Bot })
+	folder, environment := signing.SplitQualifiedName(scope)
+	file := signing.ImagesPath(scope)
+	commit, err := signing.ReadCommit(r.repo, c.ID)
+	if !isBot || err != nil || len(commit.Parents) != 1 || !r.trust.In(environment).MayApprove(file, c.Signer) {
+		return false
+	}
+	pinned := r.status.Cluster.Environments
+	changes, _, err := compare(r.repo, r.trust, signing.CompareRequest{
+		Unit: signing.UnitName(pinned, folder, environment), Environments: pinned,
+		Base: commit.Parents[0], BaseEnvironment: environment, Head: c.ID,
+	})
+	return err == nil && len(changes.Files) == 1 && changes.Files[0].Path == file
 }
 
 // omitsReapproval reports whether the review leaves out the new approval of a unit, because r.firstUnit needs none.

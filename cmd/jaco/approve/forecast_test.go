@@ -120,8 +120,9 @@ func TestPolicyReviewListsReleases(t *testing.T) {
 			"This also releases shop", "the waiting change starts with 1 approval (erin)", "erin  Edit " + clitest.ShopFile, "a0 → experiment",
 			"This also releases probe", "the new policy allows a revision that the current policy refuses", "!releases other",
 		}
-		out := m.As("root").Run("y\n", clitest.SignHead)
-		wantParts(t, out, append(releases, "only after it is on the branch", "!Pushed")...)
+		out := m.As("root").Run("", "audit review --head pr")
+		wantParts(t, out, releases...)
+		wantParts(t, m.Run("y\n", clitest.SignHead), "only after it is on the branch", "!Pushed")
 		m.Squash()
 		m.WantWaiting("shop", "trust")
 		if strings.HasSuffix(t.Name(), "replay") {
@@ -366,8 +367,8 @@ func TestReviewApprovesAgain(t *testing.T) {
 	m := clitest.NewTeam(t, clitest.TeamRules(2))
 	m.Serve()
 	m.As("root").Edit("trust.yaml", "s/^version: 1/version: 2/; /^  bob:/d; s/bob, carol/carol/; s/alice, bob/alice/").Push()
-	wantParts(t, m.As("alice").Run("y\n", "audit review --sign"), "All files of shop", "you (alice) have already signed", "Ask carol.", "!Pushed")
-	wantParts(t, m.As("carol").Run("y\n", "audit review --sign"), "shop is approved again", "Approve shop again?", "Pushed")
+	wantParts(t, m.As("alice").Run("y\n", "audit review --sign"), "!All files of shop", "you (alice) have already signed", "Ask carol.", "!Pushed")
+	wantParts(t, m.As("carol").Run("y\n", "audit review --sign"), "All files of shop", "shop is approved again", "Approve shop again?", "Pushed")
 	m.Sync()
 	wantParts(t, m.Run("", "audit review"), "Nothing to approve")
 }

@@ -1,6 +1,8 @@
 package approve
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,8 +43,12 @@ func isYes(answer string) bool {
 
 // readAnswer returns the next line of the input, or "" at its end.
 func (s *reviewSession) readAnswer() string {
-	answer, _ := s.in.ReadString('\n')
-	if answer != "" {
+	answer, err := s.readLine()
+	if errors.Is(err, context.Canceled) { // the unfinished read still owns the input
+		s.readLine = func() (string, error) { return "", err }
+		return ""
+	}
+	if answer != "" || err == nil {
 		s.answers = append(s.answers, answer)
 	} else if s.repeatAnswer && len(s.answers) == 1 {
 		return s.answers[0]

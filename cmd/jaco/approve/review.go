@@ -5,6 +5,7 @@ package approve
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,10 +132,14 @@ func runReview(cmd *cobra.Command, global *cli.Flags, follow Follower, flags *re
 		yes:        flags.yes,
 		unattended: flags.yes || !terminal.IsTerminal(cmd.InOrStdin()),
 	}
+	s.readLine = func() (string, error) { return cli.ReadLine(cmd.Context(), s.in) }
 	if s.sign && (!s.unattended || s.name == editsArgument) {
 		setUpSigning(cmd.Context(), repo, s.out)
 	}
-	return task.review(cmd.Context(), &s)
+	if err := task.review(cmd.Context(), &s); err != nil {
+		return cmp.Or(cmd.Context().Err(), err) // after Ctrl-C, other errors only mislead
+	}
+	return nil
 }
 
 // reviewSession shows reviews to a person, and pushes the tags that they confirm.
@@ -145,11 +150,13 @@ type reviewSession struct {
 	repo   *cli.Clone
 	stdin  io.Reader
 	in     *bufio.Reader // reads the answers from stdin
-	out    io.Writer
-	stderr io.Writer
-	output string
-	sign   bool
-	yes    bool // every question is answered with yes
+	// readLine reads from in, and returns early after Ctrl-C.
+	readLine func() (string, error)
+	out      io.Writer
+	stderr   io.Writer
+	output   string
+	sign     bool
+	yes      bool // every question is answered with yes
 	// unattended is set if the answers come from --yes or from a pipe, and so were given before the questions.
 	unattended bool
 

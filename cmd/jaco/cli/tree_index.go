@@ -35,8 +35,8 @@ func (t *treeReader) readStaged(ctx context.Context, tops []string) (found bool,
 // withStaged stages the top-level paths in a temporary index, and calls use with it. It returns false as readStaged does.
 func withStaged(ctx context.Context, dir string, tops []string, use func(localgit.ScratchIndex) error) (found bool, err error) {
 	index := localgit.ScratchIndex{Dir: dir}
-	tops, listErr := index.VisibleTops(ctx, tops)
-	if listErr != nil || len(tops) == 0 {
+	visible, listErr := index.VisibleFiles(ctx, tops)
+	if listErr != nil || visible == "" {
 		return false, ctx.Err()
 	}
 	temp, err := os.MkdirTemp("", "jaco-plan-")
@@ -47,7 +47,7 @@ func withStaged(ctx context.Context, dir string, tops []string, use func(localgi
 	if err := index.MoveTo(ctx, temp); err != nil {
 		return false, err
 	}
-	if _, err := index.Run(ctx, append([]string{"add", "--all", "--"}, tops...)...); err != nil {
+	if err := index.AddAll(ctx, tops); err != nil {
 		return false, err
 	}
 	return true, use(index)

@@ -66,11 +66,7 @@ func Uncommitted(ctx context.Context, dir string, head signing.Hash, tops []stri
 	if err := index.copyTo(ctx, temp); err != nil {
 		return nil, err
 	}
-	visible, err := index.VisibleTops(ctx, tops)
-	if err == nil && len(visible) > 0 {
-		_, err = index.Run(ctx, append([]string{"add", "--all", "--"}, visible...)...)
-	}
-	if err != nil {
+	if err := index.AddAll(ctx, tops); err != nil {
 		return nil, err
 	}
 	out, err := index.Run(ctx, "write-tree")

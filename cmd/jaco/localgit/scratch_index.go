@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -64,14 +63,32 @@ func (s *ScratchIndex) copyTo(ctx context.Context, temp string) error {
 	return errors.Join(os.WriteFile(index, data, 0o600), os.Chtimes(index, info.ModTime(), info.ModTime()))
 }
 
-// VisibleTops returns the top-level paths that have a tracked file, or a file that git does not ignore. "git add" fails
-// for any other path.
-func (s *ScratchIndex) VisibleTops(ctx context.Context, tops []string) ([]string, error) {
-	out, err := s.Run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, tops...)...)
-	names := "\x00" + out
-	return slices.DeleteFunc(slices.Clone(tops), func(top string) bool {
-		return !strings.Contains(names, "\x00"+top+"\x00") && !strings.Contains(names, "\x00"+top+"/")
-	}), err
+// AddAll stages the files below some top-level paths as "git add --all" would. Unlike that command, it accepts a path
+// that is missing or ignored.
+func (s *ScratchIndex) AddAll(ctx context.Context, tops []string) error {
+	names, err := s.VisibleFiles(ctx, tops)
+	if err != nil {
+		return err
+	}
+	isIgnored := func(name string) bool { return len(WouldIgnore(ctx, s.Dir, []string{name + "/"}, "--no-index")) > 0 }
+	for _, top := range tops {
+		mode := "--all"
+		switch isFolder := strings.Contains("\x00"+names, "\x00"+top+"/"); {
+		case isFolder && isIgnored(top):
+			mode = "--update" // only its tracked files count
+		case !isFolder && !strings.Contains("\x00"+names, "\x00"+top+"\x00"):
+			continue
+		}
+		if _, err := s.Run(ctx, "add", mode, "--", top); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// VisibleFiles returns the files below some top-level paths that git tracks or does not ignore. Each ends with a zero byte.
+func (s *ScratchIndex) VisibleFiles(ctx context.Context, tops []string) (string, error) {
+	return s.Run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, tops...)...)
 }
 
 // gitPath returns the absolute path of a file in the repository's git directory.

@@ -173,7 +173,7 @@ func TestPatchGrantsPrivilegesBesideAConflict(t *testing.T) {
 	patch, notes := m.ApplyPatch("status plan --offline --patch")
 	wantParts(t, patch, "cap:SYS_TIME", "backup-a", "!backup-b")
 	wantParts(t, notes, "  1. ", "Run: jaco status plan --offline --patch --choose NUMBER")
-	m.As("root").SignPrinted(notes)
+	m.As("root").PushPolicy()
 	m.WantNoPatch("status plan --offline --patch", "choose a remedy")
 	m.ApplyPatch("status plan --offline --patch --choose 1")
 	wantCleanPlan(m)

@@ -137,6 +137,11 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 			v.note = fmt.Sprintf("skips the backup of %s (verification: %s)", b.Entries[i].At.UTC().Format(time.DateTime), b.Entries[i].Verification.Describe())
 		}
 		v.note = cluster.JoinReasons(v.note, lost.Note)
+		for _, warning := range b.Warnings {
+			if warning.Kind == cluster.BackupShrank {
+				v.note = cluster.JoinReasons(v.note, warning.Message)
+			}
+		}
 		if b.HostPath != "" {
 			v.steps = b.RestoreSteps
 			v.note = cluster.JoinReasons(v.note, "a volume replaces host path "+b.HostPath+"; if the path's disk is only unmounted, mount it instead")

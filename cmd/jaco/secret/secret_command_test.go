@@ -100,7 +100,7 @@ func TestSecretReaders(t *testing.T) {
 	m.PushAll("alice")
 	own := strings.TrimSpace(m.Run("", "status recipient shop@prod"))
 	wantParts(t, m.Run("", "audit review shop@prod --head HEAD --base HEAD~1"), "File "+file,
-		"new readers: ", "shop@prod", "!UNKNOWN", "!"+own)
+		"new readers: bob, shop@prod\n", "neither a signer's nor the deployment's", "!"+own)
 	wantParts(t, m.SetSecret("2", clitest.ProdFolder+"few.sops.txt"), "Readers: shop@prod, bob\n")
 
 	for _, signer := range []string{"erin", "bob"} { // bob's signature approves the entry, which still does not decrypt

@@ -35,16 +35,23 @@ func Update(earlier, approved *sops.File, dataKey []byte, values map[string]stri
 	if err != nil {
 		return nil, err
 	}
-	holders := Holders(approved)
-	for _, entry := range approved.WrappedKeys() {
-		if at := slices.Index(recipients, entry.Recipient); at >= 0 && slices.Contains(holders, entry.Recipient) {
-			envelope.Keys[at] = entry
-		}
-	}
+	keepEntries(&envelope, approved)
 	position := func(key sops.WrappedKey) int { return slices.Index(approved.WrappedKeys(), key) }
 	slices.SortStableFunc(envelope.Keys, func(a, b sops.WrappedKey) int { return position(a) - position(b) }) // for a short diff
 	envelope.Ciphertexts = earlier.Ciphertexts()
 	return sops.Encrypt(earlier.Format(), values, envelope)
+}
+
+// keepEntries gives an envelope the entries that a file with the same data key has for its recipients. A review then
+// sees that their access is unchanged.
+func keepEntries(envelope *sops.Envelope, file *sops.File) {
+	holders := Holders(file)
+	for _, entry := range file.WrappedKeys() {
+		at := slices.IndexFunc(envelope.Keys, func(key sops.WrappedKey) bool { return key.Recipient == entry.Recipient })
+		if at >= 0 && slices.Contains(holders, entry.Recipient) {
+			envelope.Keys[at] = entry
+		}
+	}
 }
 
 func newDataKey() []byte {

@@ -13,8 +13,9 @@ import (
 // otherKeys stands for all recipients that are not age or SSH keys.
 const otherKeys = "an OpenPGP or cloud key"
 
-// UnknownReaders returns the recipients of a file that the cluster has no reason to trust. It trusts the signers of the
-// policy in force, the environments of the file's folder, and the readers of the approved file who are not former signers.
+// UnknownReaders returns the recipients of a file that the cluster has no reason to trust. It trusts the signers who
+// may approve the file under the policy in force, the environments of the file's folder, and the readers of the approved
+// file who are not former signers.
 func (c *Cluster) UnknownReaders(ctx context.Context, path string, file *sops.File) (unknown []string, err error) {
 	at := Locate(c.Trust, path)
 	var known []string
@@ -36,8 +37,18 @@ func (c *Cluster) UnknownReaders(ctx context.Context, path string, file *sops.Fi
 	listed := recipientsOf(file)
 	current, err := c.WithoutFormerSigners(ctx, slices.Clone(listed))
 	return slices.DeleteFunc(listed, func(key string) bool {
-		return slices.Contains(current, key) && (slices.Contains(known, key) || readers.Owner(c.Trust, key) != nil)
+		return slices.Contains(current, key) && (slices.Contains(known, key) || c.mayApprove(at, key))
 	}), err
+}
+
+// mayApprove reports whether a key belongs to a signer who may approve a file for an environment that can use it.
+func (c *Cluster) mayApprove(at Location, key string) bool {
+	environments := c.Trust.Environments
+	if at.Environment != "" || len(environments) == 0 {
+		environments = []string{at.Environment}
+	}
+	owner := readers.Owner(c.Trust, key)
+	return owner != nil && slices.ContainsFunc(environments, func(name string) bool { return c.Trust.In(name).MayApprove(at.Path, owner.Name) })
 }
 
 func recipientsOf(file *sops.File) []string {

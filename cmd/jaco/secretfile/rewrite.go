@@ -40,12 +40,16 @@ func (r Rewrite) withDataKey(newKey []byte) ([]byte, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if newKey == nil {
+	keepsKey := newKey == nil
+	if keepsKey {
 		newKey = oldKey
 	}
 	envelope, err := newEnvelope(newKey, r.Recipients)
 	if err != nil {
 		return nil, err
+	}
+	if keepsKey {
+		keepEntries(&envelope, r.File)
 	}
 	return sops.Rewrite(r.Path, r.Data, oldKey, envelope)
 }

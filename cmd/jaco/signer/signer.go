@@ -127,7 +127,9 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 				}
 				recipients = readers.RecipientsOf(trust, findSigner(trust, name), time.Now())
 			}
-			return secrets.share(ctx, cluster, recipients, func(file string) bool { return mayApprove(trust, name, file) })
+			return secrets.share(ctx, cluster, recipients, func(file string) bool {
+				return mayApprove(trust, name, file) && mayApprove(policy.After, name, file) // the clone may have a stricter rule
+			})
 		})
 		if err != nil {
 			return err

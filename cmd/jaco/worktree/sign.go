@@ -2,7 +2,9 @@ package worktree
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired/sops"
 )
 
 // SignRequest holds the arguments of a Signer.
@@ -40,11 +43,29 @@ func AddSignFlags(cmd *cobra.Command, signer Signer) *SignFlags {
 
 // UpdateClone checks the flags. With --sign, it then fast-forwards the clone that contains dir.
 func (f *SignFlags) UpdateClone(ctx context.Context, dir string) error {
-	if f.yes && !f.Sign {
+	switch {
+	case f.yes && !f.Sign:
 		return cli.Usagef("--yes requires --sign")
+	case !f.Sign:
+		return nil
 	}
-	if f.Sign {
-		localgit.FastForward(ctx, dir)
+	localgit.FastForward(ctx, dir)
+	if isUnattended := f.yes || !terminal.IsTerminal(f.cmd.InOrStdin()); isUnattended {
+		return checkNoUntrackedFiles(ctx, dir)
+	}
+	return nil
+}
+
+// checkNoUntrackedFiles returns an error if a commit of the deployments would add a plain file that git does not track.
+// Such a file may be the plaintext of a secret, and no person reads the review of a script.
+func checkNoUntrackedFiles(ctx context.Context, dir string) error {
+	// The review reports a broken clone.
+	out, _ := localgit.Output(ctx, dir, "ls-files", "-z", "--full-name", "--others", "--exclude-standard", "--", ":/deployments", ":/clusters", ":/keys")
+	for name := range strings.SplitSeq(out, "\x00") {
+		if _, isEncrypted := sops.FormatOf(name); name != "" && !isEncrypted {
+			return cli.WithHint(fmt.Errorf("nothing was changed, because --sign would also push the untracked file %s", terminal.Sanitize(name)),
+				"Move the file out of the clone. If it belongs in the commit, add it with `git add`.")
+		}
 	}
 	return nil
 }
