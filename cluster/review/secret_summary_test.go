@@ -2,6 +2,7 @@ package review
 
 import (
 	"crypto/rand"
+	"encoding/hex"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,7 +21,7 @@ var (
 
 func entries(recipients ...string) (keys []sops.WrappedKey) {
 	for _, recipient := range recipients {
-		armored := "-----BEGIN AGE ENCRYPTED FILE-----\n" + rand.Text() + "\n-----END AGE ENCRYPTED FILE-----\n"
+		armored := "-----BEGIN AGE ENCRYPTED FILE-----\n" + hex.EncodeToString([]byte(recipient))[:12] + "\n-----END AGE ENCRYPTED FILE-----\n"
 		keys = append(keys, sops.WrappedKey{Recipient: recipient, Armored: armored})
 	}
 	return keys

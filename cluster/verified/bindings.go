@@ -134,7 +134,7 @@ func (b *Bindings) load(records []cluster.Volume) {
 		}
 		// A superseded copy counts, because no replica may have started on its successor yet.
 		hasData := v.HasData && (v.PinsService() || v.FailingOver() || v.State == cluster.VolumeSuperseded && hasSuccessor[v.DockerName])
-		if best := b.byName[v.DockerName]; hasData && (best == nil || cluster.CompareCopies(v, &best.Volume) > 0) {
+		if best := b.byName[v.DockerName]; hasData && (best == nil || represents(v, &best.Volume)) {
 			b.byName[v.DockerName] = &boundVolume{Volume: *v}
 		}
 	}
@@ -351,3 +351,12 @@ func (v *boundVolume) setLines(d *desired.Deployment) {
 }
 
 func restoresNone(v *desired.Volume) bool { return v.Restore != nil && v.Restore.Abandoned }
+
+// represents reports whether the copy v describes its volume better than another copy. A service may start on any copy
+// that JACO has never used, so an empty one counts.
+func represents(v, other *cluster.Volume) bool {
+	if v.Found() && other.Found() && v.Empty != other.Empty {
+		return v.Empty
+	}
+	return cluster.CompareCopies(v, other) > 0
+}

@@ -500,6 +500,17 @@ func TestEmptyDestinationIsHeld(t *testing.T) {
 	f.wantSynced("blog")
 }
 
+func TestDestinationThatIsEmptyOnOneNodeIsHeld(t *testing.T) {
+	for _, contents := range [][]cluster.PathContent{{cluster.PathEmpty, cluster.PathFilled}, {cluster.PathFilled, cluster.PathEmpty}} {
+		f := newWriterFleet(t, composeFiles{"blog": onVolume})
+		for i, node := range []string{"node-1", "node-2"} {
+			f.apply(&cluster.ReportVolumes{Node: node, Volumes: []cluster.VolumeReport{{DockerName: "new", Content: contents[i]}}})
+		}
+		f.deploy(composeFiles{"blog": named})
+		f.wantHeld("blog", verified.WouldStartEmpty, "(which is empty)")
+	}
+}
+
 // Nodes report a volume that JACO did not create only after the push.
 func TestFilledDestinationNeedsNoLine(t *testing.T) {
 	f := newWriterFleet(t, composeFiles{"blog": onVolume})

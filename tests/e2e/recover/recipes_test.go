@@ -180,7 +180,7 @@ func (d *databases) addRecipes() {
 	d.t.Helper()
 	advice := strings.Join(strings.Fields(d.owner.Run("jaco status backups")), " ")
 	page := string(rig.Must[[]byte](d.t)(os.ReadFile("../../../docs/data/backups.md")))
-	for volume, pattern := range map[string]string{"postgres": `(?s)data:\n(.*?pg_restore.*?)\n`,
+	for volume, pattern := range map[string]string{"postgres": `(?s)data:\n(.*?does not exist')\n`,
 		"mariadb": `(?s)mariadb:\n(.*?)\n` + "```"} {
 		d.settings[volume] = regexp.MustCompile(pattern).FindStringSubmatch(page)[1]
 		if recipe := strings.Join(strings.Fields(d.settings[volume]), " "); !strings.Contains(advice, recipe) {
@@ -210,6 +210,7 @@ func TestRecipes(t *testing.T) {
 	for _, service := range []string{"postgres", "mariadb"} {
 		d.query(service, "CREATE TABLE orders (id int); CREATE VIEW open_orders AS SELECT * FROM orders")
 	}
+	d.query("postgres", "CREATE POLICY own ON orders TO app USING (true); GRANT SELECT ON orders TO pg_monitor")
 	d.insert(100)
 	older := d.backUp()
 
@@ -235,6 +236,9 @@ func TestRecipes(t *testing.T) {
 	}
 	d.push()
 	d.wantRows("after the restore", 100)
+	if got := d.query("postgres", "SELECT has_table_privilege('pg_monitor', 'orders', 'SELECT')"); got != "t" {
+		t.Errorf("the restore has lost a grant: %s", got)
+	}
 
 	bob := d.NewKey("bob")
 	d.owner.Write(map[string]string{"bob.pub": bob.Public})
@@ -296,5 +300,21 @@ func TestDumpBesideTheVolume(t *testing.T) {
 	})
 	if got := d.query("postgres", "SELECT count(*) FROM orders"); got != "1000" {
 		t.Errorf("after the failed restore, the database has %s rows", got)
+	}
+}
+
+// TestDumpOfAnotherDatabase uses the recipe for an application that has created its own database.
+func TestDumpOfAnotherDatabase(t *testing.T) {
+	stage.Full(t)
+	d := newDatabases(t)
+	d.deploy()
+	d.addRecipes()
+	d.deploy()
+	d.query("postgres", "CREATE DATABASE shop_production")
+	if out, code := d.owner.Try("jaco audit review shop --backup --sign --yes"); code == 0 {
+		t.Fatalf("the backup succeeds:\n%s", out)
+	}
+	if out := d.owner.Run("jaco status backups shop"); !strings.Contains(out, "shop_production") {
+		t.Errorf("status does not name the database:\n%s", out)
 	}
 }

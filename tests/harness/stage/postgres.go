@@ -30,8 +30,8 @@ func Postgres(ctx context.Context, ref string) (rig.Image, error) {
 // shared files are in share.
 func PostgresFrom(ctx context.Context, ref, home, share string) (rig.Image, error) {
 	bin := filepath.Join(home, "bin")
-	// initdb needs a shell to run the server.
-	programs, err := rig.SharedFiles(ctx, "/bin/sh", bin+"/postgres", bin+"/initdb", bin+"/pg_isready", bin+"/psql", bin+"/pg_dump", bin+"/pg_restore", home+"/lib/plpgsql.so", home+"/lib/dict_snowball.so")
+	// initdb needs a shell to run the server, and the manual's backup recipe needs grep.
+	programs, err := rig.SharedFiles(ctx, "/bin/sh", "/bin/grep", bin+"/postgres", bin+"/initdb", bin+"/pg_isready", bin+"/psql", bin+"/pg_dump", bin+"/pg_restore", home+"/lib/plpgsql.so", home+"/lib/dict_snowball.so")
 	if err != nil {
 		return rig.Image{}, err
 	}
@@ -53,7 +53,7 @@ func PostgresFrom(ctx context.Context, ref, home, share string) (rig.Image, erro
 		return rig.Image{}, err
 	}
 	return rig.Image{
-		Ref: ref, Binary: binary, Copies: files, Env: map[string]string{"PATH": bin},
+		Ref: ref, Binary: binary, Copies: files, Env: map[string]string{"PATH": bin + ":/bin"},
 		Files: map[string]string{"/etc/passwd": "root:x:0:0::/:\npostgres:x:999:999::/data:\n"},
 	}, nil
 }
