@@ -189,13 +189,14 @@ func (d *databases) addRecipes() {
 	}
 }
 
-// runSteps runs the printed command that signs the edits, and then the printed git commands.
+// runSteps runs the printed git commands, and then the printed review of the edits. The review comes last, because it waits
+// for the services whose volumes a git command gives up.
 func (d *databases) runSteps(output string) {
 	d.t.Helper()
-	d.owner.Run(stage.SignCommand(d.t, output) + " --yes")
 	for _, command := range regexp.MustCompile(`(?m)^ +git .*`).FindAllString(strings.ReplaceAll(output, "&&\n", "&&"), -1) {
 		d.owner.Run(command)
 	}
+	d.owner.Run(stage.SignCommand(d.t, output) + " --yes")
 }
 
 // TestRecipes takes the manual's backup recipes through rotations, a restore, a change of the only root signer, and
