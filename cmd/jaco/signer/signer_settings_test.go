@@ -55,7 +55,7 @@ func TestRemovedSettingsStayRemoved(t *testing.T) {
 	m.PushPolicy()
 	m.Edit("trust.yaml", "s/^version: 3/version: 4/; /^combine_approvals/d").Push()
 
-	m.AddSigner("dave", "")
+	wantParts(t, m.AddSigner("dave", ""), "first update jaco in your pipelines")
 	m.PushPolicy()
 	wantParts(t, m.Sh("cat trust.yaml"), "rollback_approvals: 1", "downgrade_approvals: 1", "!combine_approvals")
 	m.Edit("trust.yaml", "s/^version: 5/version: 6/; /^rollback_approvals/d; /^downgrade_approvals/d").Push()
