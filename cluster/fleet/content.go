@@ -32,13 +32,14 @@ func (c content) compile(options desired.Options) (*desired.Deployment, error) {
 	return claimcheck.Compile(c.files, c.Name, signing.Unit{Folder: c.Folder, Environment: c.Environment}, options)
 }
 
-// compileAccepted compiles content that this release or an earlier release has accepted.
+// compileAccepted compiles content that this release or an earlier release has accepted. It ignores the readers of
+// secrets, so that the result can be compared with a compiled draft.
 func (c content) compileAccepted() (*desired.Deployment, error) {
-	d, err := c.compile(desired.Options{Ungated: true})
+	d, err := c.compile(desired.Options{Ungated: true, IgnoreReaders: true})
 	if err == nil {
 		return d, nil
 	}
-	if d, errLegacy := c.compile(desired.Options{Ungated: true, Legacy: true}); errLegacy == nil {
+	if d, errLegacy := c.compile(desired.Options{Ungated: true, Legacy: true, IgnoreReaders: true}); errLegacy == nil {
 		return d, nil
 	}
 	return nil, err
