@@ -193,7 +193,8 @@ func (d *databases) addRecipes() {
 // for the services whose volumes a git command gives up.
 func (d *databases) runSteps(output string) {
 	d.t.Helper()
-	for _, command := range regexp.MustCompile(`(?m)^ +git .*`).FindAllString(strings.ReplaceAll(output, "&&\n", "&&"), -1) {
+	joined := strings.NewReplacer("\\\n", "", "&&\n", "&&").Replace(output)
+	for _, command := range regexp.MustCompile(`(?m)^ +git .*`).FindAllString(joined, -1) {
 		d.owner.Run(command)
 	}
 	d.owner.Run(stage.SignCommand(d.t, output) + " --yes")
