@@ -212,11 +212,11 @@ func printLostVolumes(out io.Writer, dir string, volumes []lostVolume, changes [
 	} else {
 		result.Print(out)
 	}
+	printGiveUp(out, volumes) // first, because the review waits for those services too
 	if left < len(volumes) {
 		fmt.Fprintf(out, "\nWrites after these backups will not be restored.\nTo review, sign and push the edits, run: %s\n",
 			worktree.SignCommand(dir, "Restore the lost volumes"))
 	}
-	printGiveUp(out, volumes)
 	if left > 0 {
 		return fmt.Errorf("%d of %d lost volumes %s left out", left, len(volumes), cluster.OneOrMany(left, "was", "were"))
 	}
