@@ -313,10 +313,9 @@ func TestDumpOfAnotherDatabase(t *testing.T) {
 	d.addRecipes()
 	d.deploy()
 	d.query("postgres", "CREATE DATABASE shop_production")
-	if out, code := d.owner.Try("jaco audit review shop --backup --sign --yes"); code == 0 {
-		t.Fatalf("the backup succeeds:\n%s", out)
-	}
-	if out := d.owner.Run("jaco status backups shop"); !strings.Contains(out, "shop_production") {
-		t.Errorf("status does not name the database:\n%s", out)
-	}
+	d.owner.Run("git tag -s -m Backup backup/shop/1 && git push -q origin backup/shop/1")
+	d.EventuallyAny(2*patience, "the dump to fail, and name the database", func(*status.Status) (bool, string) {
+		out := d.owner.Run("jaco status backups shop")
+		return strings.Contains(out, "set POSTGRES_DB to one of: shop_production"), out
+	})
 }
