@@ -30,7 +30,7 @@ const (
       log=$$(pg_restore --clean --if-exists -d $${POSTGRES_DB:-$$PGUSER} 2>&1) && exit
       echo "$$log" >&2
       echo "$$log" | grep -q 'errors ignored' &&
-        ! echo "$$log" | grep '^pg_restore: error' | grep -qv 'role ".*" does not exist'
+        [ -z "$$(echo "$$log" | grep '^pg_restore: error' | grep -v 'role ".*" does not exist')" ]
 `
 	mariaDBRecipe = `x-jaco-backup:
   schedule: "15 3 * * *"

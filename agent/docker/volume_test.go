@@ -30,6 +30,15 @@ func TestIsEmpty(t *testing.T) {
 		if got := isEmpty(tt.volume); got != tt.want {
 			t.Errorf("%s: empty is %t", name, got)
 		}
+		if got := hasNoData(tt.volume); got != tt.want {
+			t.Errorf("%s: hasNoData returns %t", name, got)
+		}
+	}
+	if err := os.Mkdir(filepath.Join(empty, "lost+found"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if newDisk := (volume.Volume{Driver: "local", Mountpoint: empty}); !hasNoData(newDisk) {
+		t.Error("lost+found counts as data")
 	}
 }
 

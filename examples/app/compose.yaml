@@ -81,7 +81,7 @@ volumes:
           log=$$(pg_restore --clean --if-exists -d $${POSTGRES_DB:-$$PGUSER} 2>&1) && exit
           echo "$$log" >&2
           echo "$$log" | grep -q 'errors ignored' &&
-            ! echo "$$log" | grep '^pg_restore: error' | grep -qv 'role ".*" does not exist'
+            [ -z "$$(echo "$$log" | grep '^pg_restore: error' | grep -v 'role ".*" does not exist')" ]
         check: [psql, -At, -U, "${DB_USER}", -d, app, -c, "select count(*) > 0 from pg_stat_user_tables"]
 
 secrets:

@@ -11,6 +11,17 @@ import (
 	"github.com/jaco-sh/jaco/scheduler/dryrun"
 )
 
+func TestLostVolumeNamesABackupThatShrank(t *testing.T) {
+	b := &status.Backup{
+		Volume:   "data",
+		Lost:     &status.LostVolume{Listed: true, Restore: "{}", BackupAt: new(time.Time), Verification: cluster.VerifiedReadBack},
+		Warnings: []cluster.BackupWarning{{Kind: cluster.BackupShrank, Message: "the backup shrank from 4667 to 851 bytes"}},
+	}
+	if v := chooseRestore(&status.Deployment{Name: "shop"}, b); !strings.Contains(v.note, "shrank") {
+		t.Errorf("the result is %+v", v)
+	}
+}
+
 func TestLostHostPaths(t *testing.T) {
 	const line = `{backup: "2026-12-19T03:15:02", exact: true, from: main}`
 	st := &status.Status{

@@ -142,7 +142,7 @@ func TestVerification(t *testing.T) {
 }
 
 // documentedBackup matches the settings of the database in "Set up backups".
-var documentedBackup = regexp.MustCompile(`(?s) +dump:\n.*?does not exist'\n`)
+var documentedBackup = regexp.MustCompile(`(?s) +dump:\n.*?does not exist[^\n]*\n`)
 
 // TestDocumentedVerification uses the example in docs/data/backups.md for a database whose init.sql creates its table.
 // A second volume omits the example's --clean, and status must show why its verification fails.

@@ -180,7 +180,7 @@ func (d *databases) addRecipes() {
 	d.t.Helper()
 	advice := strings.Join(strings.Fields(d.owner.Run("jaco status backups")), " ")
 	page := string(rig.Must[[]byte](d.t)(os.ReadFile("../../../docs/data/backups.md")))
-	for volume, pattern := range map[string]string{"postgres": `(?s)data:\n(.*?does not exist')\n`,
+	for volume, pattern := range map[string]string{"postgres": `(?s)data:\n(.*?does not exist[^\n]*)\n`,
 		"mariadb": `(?s)mariadb:\n(.*?)\n` + "```"} {
 		d.settings[volume] = regexp.MustCompile(pattern).FindStringSubmatch(page)[1]
 		if recipe := strings.Join(strings.Fields(d.settings[volume]), " "); !strings.Contains(advice, recipe) {
