@@ -49,7 +49,9 @@ var unmapped = map[string]string{
 	"Secrets.Mode":             "likewise",
 
 	"SecretEnvironment.File.SharedPath": "only for the spec hash",
+	"SecretEnvironment.File.Digest":     "only the spec hash uses it",
 	"Secrets.File.SharedPath":           "only for the spec hash",
+	"Secrets.File.Digest":               "only the spec hash uses it",
 	"SecretEnvironment.File.Path":       "a name of the file",
 	"SecretEnvironment.File.Data":       "ContainerSpec.Container.Environment carries what the agent decrypted",
 	"SecretEnvironment.Names":           "likewise",
