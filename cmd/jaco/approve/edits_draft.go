@@ -152,7 +152,7 @@ func (e *editsReview) showWholeNewEnvironments(d *editsDraft) error {
 		if environment == "" || !isCovered || !e.node.Units[unit].Tree.IsZero() {
 			continue
 		}
-		if e.session.unattended && e.hasWaitingChange(folder) { // a script would approve somebody else's files
+		if e.session.unattended && e.hasWaitingChange(folder) { // a script would approve another person's change
 			continue
 		}
 		request := signing.CompareRequest{Unit: unit, Environments: e.node.Environments, Head: d.id}

@@ -80,12 +80,13 @@ func (f *imagesFlags) readAuthor() (images.Author, error) {
 	}
 	author := images.Author{Name: address.Name, Email: address.Address}
 	key, origin := []byte(os.Getenv(EnvSigningKey)), EnvSigningKey
-	if f.signingKey != "" {
+	switch {
+	case f.signingKey != "":
 		origin = "--signing-key"
 		key, err = os.ReadFile(f.signingKey)
-	} else if len(key) == 0 { // a dry run
+	case len(key) == 0: // a dry run
 		return author, nil
-	} else if !strings.Contains(string(key), "-----BEGIN ") {
+	case !strings.Contains(string(key), "-----BEGIN "):
 		return author, cli.WithHint(fmt.Errorf("%s must hold the private key's own text, which starts with -----BEGIN, and not a path or base64", origin),
 			`If it holds a path, as GitLab's variables of type File do, add: --signing-key "$`+EnvSigningKey+`"`)
 	}
