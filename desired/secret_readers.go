@@ -11,9 +11,10 @@ import (
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
-// By default, a spec hash covers an encrypted file as a whole, so a new reader changes the hash. From signing.RulesRelease8
-// on, nodes set Options.IgnoreReaders, which hashes only the encrypted values. That would change the hash of each running
-// replica once. A file from before those rules therefore keeps the digest of its whole content while it has the same values.
+// By default, a spec hash covers an encrypted file as a whole, so a new reader changes the hash. From
+// signing.RulesRelease8 on, nodes set Options.IgnoreReaders, which hashes only the encrypted values. That would
+// change the hash of each running replica once. A file from before those rules therefore keeps the digest of its
+// whole content while it has the same values.
 
 // KeptDigests lists the files that keep the digest of their whole content. It is a list of KEY=DIGEST in hexadecimal,
 // where KEY is the result of valuesKey. Nodes store it, so its form must never change.

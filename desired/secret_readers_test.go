@@ -25,7 +25,12 @@ func TestReadersChangeNoSpec(t *testing.T) {
 			compile := func(file string, options Options) *Deployment {
 				t.Helper()
 				options.Ungated = true
-				d, err := CompileWith(variableFolder(t, service(fields), "secrets.sops.env", file), "shop", "deployments/shop", options)
+				d, err := CompileWith(
+					variableFolder(t, service(fields), "secrets.sops.env", file),
+					"shop",
+					"deployments/shop",
+					options,
+				)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -40,7 +45,8 @@ func TestReadersChangeNoSpec(t *testing.T) {
 					}
 				}
 				next := compile(encryptedEnv(t, "DB", "two"), options)
-				if next.Services[0].SpecHash == first.Services[0].SpecHash || !ChangesOnlySecrets(first, next, first.Services[0].Name) {
+				if next.Services[0].SpecHash == first.Services[0].SpecHash ||
+					!ChangesOnlySecrets(first, next, first.Services[0].Name) {
 					t.Errorf("a new value causes the changes %v", Diff(first, next))
 				}
 			}

@@ -23,13 +23,18 @@ func (b *branch) withHeader(id Hash, by, header string) Hash {
 func TestUnknownHeader(t *testing.T) {
 	b := newBranch(t, waitLine)
 	base := b.tip
-	side := b.withHeader(b.commit("alice", "Change blog", edits{blogFile: "2"}, base), "alice", "gitbutler-headers-version 2")
+	side := b.withHeader(
+		b.commit("alice", "Change blog", edits{blogFile: "2"}, base),
+		"alice",
+		"gitbutler-headers-version 2",
+	)
 	b.mergeIn("hub", base, side, nil)
 	b.add("alice", edits{vaultFile: "2"})
 
 	b.rules = RulesRelease7
 	refusal := b.sync().Refusal
-	if refusal == nil || refusal.Reason != ReasonMalformed || !strings.Contains(refusal.Detail, `unexpected header "gitbutler-headers-version"`) {
+	if refusal == nil || refusal.Reason != ReasonMalformed ||
+		!strings.Contains(refusal.Detail, `unexpected header "gitbutler-headers-version"`) {
 		t.Fatalf("older rules: %+v", refusal)
 	}
 
@@ -44,7 +49,8 @@ func TestUnknownHeaderIsAdmittedWithoutReanchor(t *testing.T) {
 	b.rules = RulesRelease8
 	b.tip = b.withHeader(b.add("alice", edits{blogFile: "2"}), "alice", "predecessor 1234")
 	refusal := b.sync().Refusal
-	if refusal == nil || refusal.Reason != ReasonUnsigned || !strings.Contains(refusal.Detail, `unknown header "predecessor"`) {
+	if refusal == nil || refusal.Reason != ReasonUnsigned ||
+		!strings.Contains(refusal.Detail, `unknown header "predecessor"`) {
 		t.Fatalf("got %+v", refusal)
 	}
 	b.add("alice", nil, "Admit-Unsigned: true")

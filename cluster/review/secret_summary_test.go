@@ -43,7 +43,12 @@ func (v secretVersions) must(data []byte, err error) string {
 
 // withValues returns a file in which the unchanged values of an earlier version keep their ciphertext.
 func (v secretVersions) withValues(earlier string, values map[string]string, recipients ...string) string {
-	envelope := sops.Envelope{DataKey: make([]byte, sops.KeyBytes), Keys: entries(recipients...), Modified: time.Unix(1e9, 0), Random: rand.Reader}
+	envelope := sops.Envelope{
+		DataKey:  make([]byte, sops.KeyBytes),
+		Keys:     entries(recipients...),
+		Modified: time.Unix(1e9, 0),
+		Random:   rand.Reader,
+	}
 	if parsed, err := sops.Parse(v.name, []byte(earlier)); err == nil {
 		envelope.Ciphertexts = parsed.Ciphertexts()
 	}
@@ -73,7 +78,11 @@ func TestSecretSummary(t *testing.T) {
 		v.want(file, "", "values: removed A, B and C; removed readers: alice")
 		v.want(file, shared, "new readers: the UNKNOWN key "+shopKey)
 		v.want(shared, file, "removed readers: the key "+shopKey)
-		v.want(file, v.withValues(file, map[string]string{"A": "1", "B": "9", "D": "4"}, aliceKey), "values: added D; changed B; removed C")
+		v.want(
+			file,
+			v.withValues(file, map[string]string{"A": "1", "B": "9", "D": "4"}, aliceKey),
+			"values: added D; changed B; removed C",
+		)
 
 		for _, other := range []string{
 			v.withValues(file, values, aliceKey, shopKey), // only the MAC differs

@@ -7,15 +7,20 @@ import (
 
 // The forms of the parts of a regular file.
 var (
-	regularKey       = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
-	regularValue     = regexp.MustCompile(`^ENC\[AES256_GCM,data:[A-Za-z0-9+/=]+,iv:[A-Za-z0-9+/=]+,tag:[A-Za-z0-9+/=]+,type:str\]$`)
+	regularKey   = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
+	regularValue = regexp.MustCompile(
+		`^ENC\[AES256_GCM,data:[A-Za-z0-9+/=]+,iv:[A-Za-z0-9+/=]+,tag:[A-Za-z0-9+/=]+,type:str\]$`,
+	)
 	regularRecipient = regexp.MustCompile(`^(age1[a-z0-9]{58}|ssh-(ed25519|rsa) [A-Za-z0-9+/=]+)$`)
-	regularDataKey   = regexp.MustCompile(`^-----BEGIN AGE ENCRYPTED FILE-----\n([A-Za-z0-9+/=]{1,64}\n)+-----END AGE ENCRYPTED FILE-----\n?$`)
-	regularVersion   = regexp.MustCompile(`^[0-9]{1,3}\.[0-9]{1,3}\.[0-9]{1,3}$`)
+	regularDataKey   = regexp.MustCompile(
+		`^-----BEGIN AGE ENCRYPTED FILE-----\n([A-Za-z0-9+/=]{1,64}\n)+-----END AGE ENCRYPTED FILE-----\n?$`,
+	)
+	regularVersion = regexp.MustCompile(`^[0-9]{1,3}\.[0-9]{1,3}\.[0-9]{1,3}$`)
 )
 
-// ParseRegular returns nil unless a file holds only encrypted strings with simple names, one entry for each age recipient,
-// and the default metadata. It writes those parts again and compares the result, so the file has no byte that Parse ignores.
+// ParseRegular returns nil unless a file holds only encrypted strings with simple names, one entry for each age
+// recipient, and the default metadata. It writes those parts again and compares the result, so the file has no byte
+// that Parse ignores.
 func ParseRegular(name string, data []byte) *File {
 	f, err := Parse(name, data)
 	if err != nil || !regularValue.MatchString(f.meta.mac) || !regularVersion.MatchString(f.meta.version) {

@@ -113,8 +113,10 @@ func (e *editsReview) refresh(ctx context.Context) error {
 		return err
 	}
 	if e.node != nil && !e.workspace.repo.Contains(ctx, e.workspace.branch.Commit, e.node.Commit) {
-		return cli.WithHint(fmt.Errorf("%s lacks the cluster's commit %s", e.workspace.branch.Revision, e.node.Commit.Short()),
-			"Check that `git fetch` works. If the clone belongs to another cluster, select that cluster with --context.")
+		return cli.WithHint(
+			fmt.Errorf("%s lacks the cluster's commit %s", e.workspace.branch.Revision, e.node.Commit.Short()),
+			"Check that `git fetch` works. If the clone belongs to another cluster, select that cluster with --context.",
+		)
 	}
 	return nil
 }
@@ -247,5 +249,10 @@ func (e *editsReview) printReapprovals() {
 	for _, o := range e.status.Sync.Outdated {
 		names = append(names, e.status.Cluster.DisplayName(o.Deployment))
 	}
-	fmt.Fprintf(e.session.out, "To approve %s again, a signer runs: %s\n", review.Printable(strings.Join(names, ", ")), reviewCommand)
+	fmt.Fprintf(
+		e.session.out,
+		"To approve %s again, a signer runs: %s\n",
+		review.Printable(strings.Join(names, ", ")),
+		reviewCommand,
+	)
 }

@@ -105,14 +105,18 @@ func unknownReadersError(file string, keys []string, inForce, written *signing.T
 			names = append(names, readers.Name(key, inForce))
 		}
 	}
-	problem := fmt.Sprintf("nothing was pushed, because %s has readers who may not approve it under the trust policy in force: %s", file, strings.Join(names, ", "))
+	problem := fmt.Sprintf(
+		"nothing was pushed, because %s has readers who may not approve it under the trust policy in force: %s",
+		file,
+		strings.Join(names, ", "),
+	)
 	return cli.WithHint(errors.New(review.Printable(problem)),
 		"If a change of trust.yaml waits, `jaco audit review trust` shows it. If a key belongs to another cluster, select\n"+
 			"that cluster with --context. To share the file anyway, commit and push it with git.")
 }
 
-// checkPrivileges returns an error if an edited deployment needs a privilege that trust.yaml does not grant. The forecast
-// finds that only with the last approval.
+// checkPrivileges returns an error if an edited deployment needs a privilege that trust.yaml does not grant. The
+// forecast finds that only with the last approval.
 func checkPrivileges(d *editsDraft, node *rpc.Position) error {
 	tree, invalid := fleet.OpenCommit(d.branch.repo, d.id)
 	if invalid != nil {
@@ -134,7 +138,10 @@ func checkPrivileges(d *editsDraft, node *rpc.Position) error {
 		if missing := draft.MissingPrivileges(); len(missing) > 0 {
 			problem := fmt.Sprintf("%s was not pushed, because it needs privileges that trust.yaml does not grant: %s",
 				tag.scope, strings.Join(missing, ", "))
-			return cli.WithHint(errors.New(review.Printable(problem)), "To grant them, run: jaco status plan --patch | git apply")
+			return cli.WithHint(
+				errors.New(review.Printable(problem)),
+				"To grant them, run: jaco status plan --patch | git apply",
+			)
 		}
 	}
 	return nil

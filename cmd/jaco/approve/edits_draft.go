@@ -31,7 +31,10 @@ type editsDraft struct {
 // draft returns the review of a snapshot.
 func (e *editsReview) draft(ctx context.Context, edits cloneEdits) (d *editsDraft, err error) {
 	repo, base := e.workspace.repo, e.workspace.branch
-	d = &editsDraft{local: edits.local, commit: localgit.Commit{Parent: base.Commit, Edits: edits.onBranch, Message: "Draft"}}
+	d = &editsDraft{
+		local:  edits.local,
+		commit: localgit.Commit{Parent: base.Commit, Edits: edits.onBranch, Message: "Draft"},
+	}
 	if len(edits.onBranch) == 0 {
 		return nil, errors.New("the edits were undone while the command ran")
 	}
@@ -118,7 +121,10 @@ func (d *editsDraft) withVersion(ctx context.Context, version int) ([]localgit.E
 		return nil, fmt.Errorf("raise the version of trust.yaml: %w", err)
 	}
 	raised, err := localgit.StoreFile(ctx, repo.Dir, cli.TrustFile, text)
-	others := slices.DeleteFunc(slices.Clone(d.commit.Edits), func(edit localgit.Edit) bool { return edit.Path == cli.TrustFile })
+	others := slices.DeleteFunc(
+		slices.Clone(d.commit.Edits),
+		func(edit localgit.Edit) bool { return edit.Path == cli.TrustFile },
+	)
 	return append(others, raised), err
 }
 
@@ -195,7 +201,11 @@ func (d *editsDraft) render(out io.Writer) error {
 			continue
 		}
 		at := slices.IndexFunc(d.commit.Edits, func(edit localgit.Edit) bool { return edit.Path == old.Path })
-		f, err := review.DiffFile(d.branch.repo, signing.FileChange{Path: old.Path, Old: old.Version(), New: d.commit.Edits[at].Version()}, d.branch.trust)
+		f, err := review.DiffFile(
+			d.branch.repo,
+			signing.FileChange{Path: old.Path, Old: old.Version(), New: d.commit.Edits[at].Version()},
+			d.branch.trust,
+		)
 		if err != nil {
 			return err
 		}
@@ -215,14 +225,26 @@ func (d *editsDraft) predict(tag reviewTag, key string) tagOutcome {
 	predicted := predictTag(d.branch, tag, key)
 	for i, o := range predicted.outcomes {
 		if o.State == review.Waits { // the verifier's reason is about the commit's signature
-			predicted.outcomes[i].Reason = fmt.Sprintf("%d of %d approvals; waiting for %s", len(o.Have), o.Need, awaitedSigner(o))
+			predicted.outcomes[i].Reason = fmt.Sprintf(
+				"%d of %d approvals; waiting for %s",
+				len(o.Have),
+				o.Need,
+				awaitedSigner(o),
+			)
 		}
 	}
 	return predicted
 }
 
 // plannedCommit rewords the placeholder that a forecast has for the id of a planned commit.
-var plannedCommit = strings.NewReplacer("commit <merge>", "your commit", "trust change <merge>", "your change", "<merge>", "your commit")
+var plannedCommit = strings.NewReplacer(
+	"commit <merge>",
+	"your commit",
+	"trust change <merge>",
+	"your change",
+	"<merge>",
+	"your commit",
+)
 
 // showOutcomes predicts and prints the result of the commit, if the key with the given fingerprint signs it. The key is
 // "" if it is unknown. It returns an error if the cluster would refuse the commit.

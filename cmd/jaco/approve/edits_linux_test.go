@@ -78,7 +78,9 @@ func TestEditsAreSignedPushedAndAwaited(t *testing.T) {
 		"shop starts with 1 approval (alice)", "Pushed", "shop  Synced  Healthy", "!error")
 	m.WantWaiting()
 	wantParts(t, onOrigin(m, "README.md"), "!more")
-	if got := m.Sh("git status --porcelain --branch && git log -1 --format=%s"); strings.TrimSpace(got) != "## main...origin/main\nM  README.md\nChange A" {
+	if got := m.Sh("git status --porcelain --branch && git log -1 --format=%s"); strings.TrimSpace(
+		got,
+	) != "## main...origin/main\nM  README.md\nChange A" {
 		t.Errorf("the clone has:\n%s", got)
 	}
 }
@@ -183,7 +185,11 @@ func TestRevertIsSignedLikeOtherEdits(t *testing.T) {
 
 func TestPolicyGetsItsVersionAndItsOwnCommit(t *testing.T) {
 	m := newEditingTeam(t, "rules: [{paths: ['deployments/**']}]\n")
-	m.As("root").Sh("echo '    privileged: true' >> " + clitest.ShopFile + " && echo 'allow: [{deployment: shop, privileges: [privileged]}]' >> trust.yaml")
+	m.As(
+		"root",
+	).Sh(
+		"echo '    privileged: true' >> " + clitest.ShopFile + " && echo 'allow: [{deployment: shop, privileges: [privileged]}]' >> trust.yaml",
+	)
 	defer m.Deploy()()
 	out := m.Run("y\n", signEdits) // one piped answer applies to both commits
 	wantParts(t, out, "+version: 2", "Version 2 of the trust policy is in force", "shop  Synced  Healthy", "!error")
@@ -227,7 +233,12 @@ func TestSecretForAStrangerIsNotPushed(t *testing.T) {
 	m := clitest.NewStagingTeam(t)
 	guest := clitest.SSHRecipient(m.Keys["guest"].Public)
 	args := []string{"bootstrap", "secret", clitest.ProdFolder + "a.sops.txt", "--age", guest, "--sign", "--yes"}
-	wantParts(t, m.JacoReading(t, strings.NewReader("value"), args), "has readers who may not approve it under the trust policy in force", "!Pushed")
+	wantParts(
+		t,
+		m.JacoReading(t, strings.NewReader("value"), args),
+		"has readers who may not approve it under the trust policy in force",
+		"!Pushed",
+	)
 }
 
 func TestRemovalAsksForTheValuesThatThePersonKnows(t *testing.T) {
@@ -268,9 +279,15 @@ func TestNewEnvironmentsGetTheirSecretsAndTheAuthorsApproval(t *testing.T) {
 		prompts = append(prompts, prompt)
 		return ""
 	}}
-	out = m.As("root").AtTerminal(t.Context(), person, strings.Fields("bootstrap environment add shop a b --preview --sign")...)
+	out = m.As(
+		"root",
+	).AtTerminal(
+		t.Context(),
+		person,
+		strings.Fields("bootstrap environment add shop a b --preview --sign")...)
 	wantParts(t, out, "Next, ", "!error")
-	if len(prompts) != 2 || slices.ContainsFunc(prompts, func(p string) bool { return !strings.Contains(p, "@previews") }) {
+	if len(prompts) != 2 ||
+		slices.ContainsFunc(prompts, func(p string) bool { return !strings.Contains(p, "@previews") }) {
 		t.Errorf("the prompts are %q", prompts)
 	}
 	value := func(preview string) string {

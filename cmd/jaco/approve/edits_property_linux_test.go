@@ -61,8 +61,8 @@ func (i interference) during(run func()) int {
 	return steps
 }
 
-// TestEditsSurviveInterference adds a reader and edits a file, while a bot, a colleague and an editor act between any two
-// git commands. The command may also be interrupted there.
+// TestEditsSurviveInterference adds a reader and edits a file, while a bot, a colleague and an editor act between any
+// two git commands. The command may also be interrupted there.
 func TestEditsSurviveInterference(t *testing.T) {
 	seed, rounds := rand.Uint64(), 60
 	if testing.Short() {
@@ -81,11 +81,19 @@ func TestEditsSurviveInterference(t *testing.T) {
 // editWithInterference lets each party act before one of the first steps, and returns the number of steps.
 func editWithInterference(t *testing.T, dice *rand.Rand, steps int, isRandom bool) int {
 	const secret = "deployments/shop/key.sops.txt"
-	m := newEditingTeam(t, "rules: [{paths: ['deployments/**']}, {paths: ['deployments/*/images.env'], signers: [bot, alice]}]\n")
+	m := newEditingTeam(
+		t,
+		"rules: [{paths: ['deployments/**']}, {paths: ['deployments/*/images.env'], signers: [bot, alice]}]\n",
+	)
 	m.As("root").SetSecret("value", secret)
 	m.PushAll("root")
 	if policyWaits := isRandom && dice.IntN(3) == 0; policyWaits {
-		m.As("root").Edit("trust.yaml", "s/^version: 1/version: 2/; s/^root: .*/root: {signers: [root, bob], threshold: 2}/").Push()
+		m.As(
+			"root",
+		).Edit(
+			"trust.yaml",
+			"s/^version: 1/version: 2/; s/^root: .*/root: {signers: [root, bob], threshold: 2}/",
+		).Push()
 		m.As("bob").Run("y\n", "audit review trust --sign")
 	}
 	m.WantWaiting()
@@ -94,9 +102,18 @@ func editWithInterference(t *testing.T, dice *rand.Rand, steps int, isRandom boo
 	start, dave := m.Node.Tip.String(), clitest.SSHRecipient(m.Keys["dave"].Public)
 
 	others := newInterference(m)
-	others.before(1+dice.IntN(steps), pushScript(m, "bot", "echo TAG=2 > "+clitest.ShopImages)+" && touch "+others.dir+"/bot")
-	others.before(1+dice.IntN(steps), pushScript(m, "bob", "sed -i s/b0/b1/ "+clitest.ShopFile)+" && touch "+others.dir+"/bob")
-	others.before(1+dice.IntN(steps), "sed -i '1i # saved later' "+filepath.Join(m.Dir, clitest.ShopFile)+" && touch "+others.dir+"/editor")
+	others.before(
+		1+dice.IntN(steps),
+		pushScript(m, "bot", "echo TAG=2 > "+clitest.ShopImages)+" && touch "+others.dir+"/bot",
+	)
+	others.before(
+		1+dice.IntN(steps),
+		pushScript(m, "bob", "sed -i s/b0/b1/ "+clitest.ShopFile)+" && touch "+others.dir+"/bob",
+	)
+	others.before(
+		1+dice.IntN(steps),
+		"sed -i '1i # saved later' "+filepath.Join(m.Dir, clitest.ShopFile)+" && touch "+others.dir+"/editor",
+	)
 	if isRandom && dice.IntN(2) == 0 {
 		others.before(1+dice.IntN(steps), "touch "+others.dir+"/interrupted")
 	}

@@ -102,8 +102,11 @@ func (p *editsPusher) checkOnlyImagesChanged(ctx context.Context) error {
 		return isEdited || path.Base(change.Path) != desired.ImagesFile
 	}
 	if slices.ContainsFunc(changes, matters) || !w.repo.Contains(ctx, w.branch.Commit, shown.Parent) {
-		return cli.WithHint(fmt.Errorf("nothing was pushed, because %s has changed during the review", w.branch.Name),
-			"Your edits are still in the clone. To see them on top of the new commits, run: "+status.SignEditsCommand(shown.Message))
+		return cli.WithHint(
+			fmt.Errorf("nothing was pushed, because %s has changed during the review", w.branch.Name),
+			"Your edits are still in the clone. To see them on top of the new commits, run: "+
+				status.SignEditsCommand(shown.Message),
+		)
 	}
 	return nil
 }
@@ -167,6 +170,10 @@ func (p *editsPusher) propose(ctx context.Context, id signing.Hash, branch strin
 func (p *editsPusher) updateClone(ctx context.Context, to signing.Hash) {
 	// An interrupt must not leave the index between two commits.
 	if err := localgit.Checkout(context.WithoutCancel(ctx), p.workspace.repo.Dir, p.draft.local, to); err != nil {
-		fmt.Fprintln(p.out, "Your clone keeps its files, because you have further edits in them. To update it, run:", status.PullCommand)
+		fmt.Fprintln(
+			p.out,
+			"Your clone keeps its files, because you have further edits in them. To update it, run:",
+			status.PullCommand,
+		)
 	}
 }

@@ -46,8 +46,8 @@ func (w *workspace) fetch(ctx context.Context, node *rpc.Position) (err error) {
 	return err
 }
 
-// catchUp moves the clone to the head of the deployed branch, unless that would touch a file with an unpushed edit. Unlike
-// git pull, it accepts edits that the branch already has, as it does after an interrupted push.
+// catchUp moves the clone to the head of the deployed branch, unless that would touch a file with an unpushed edit.
+// Unlike git pull, it accepts edits that the branch already has, as it does after an interrupted push.
 func (w *workspace) catchUp(ctx context.Context) {
 	edits, err := w.edits(ctx, slices.Concat(policyPaths, otherPaths))
 	if err != nil || edits.local.Parent == w.branch.Commit || w.featureBranch(ctx) != "" {
@@ -93,7 +93,8 @@ func (w *workspace) edits(ctx context.Context, tops []string) (e cloneEdits, err
 	return e, err
 }
 
-// head returns the commit that is checked out. It returns an error if the clone has work that is neither pushed nor an edit.
+// head returns the commit that is checked out. It returns an error if the clone has work that is neither pushed nor
+// an edit.
 func (w *workspace) head(ctx context.Context) (signing.Hash, error) {
 	head, err := localgit.ReadID(ctx, w.repo.Dir, "rev-parse", "--verify", "HEAD")
 	if err != nil {

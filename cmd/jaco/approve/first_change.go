@@ -51,7 +51,10 @@ func (r *clusterReviewer) limitToFirstChange(groups []reviewGroup) []reviewGroup
 
 // isBuildOfBot reports whether a commit only sets a deployment's image tags, and is by a bot that may do so.
 func (r *clusterReviewer) isBuildOfBot(scope string, c review.Commit) bool {
-	isBot := slices.ContainsFunc(r.trust.Signers, func(s signing.Signer) bool { return s.Name == c.Signer && s.Class == signing.Bot })
+	isBot := slices.ContainsFunc(
+		r.trust.Signers,
+		func(s signing.Signer) bool { return s.Name == c.Signer && s.Class == signing.Bot },
+	)
 	folder, environment := signing.SplitQualifiedName(scope)
 	file := signing.ImagesPath(scope)
 	commit, err := signing.ReadCommit(r.repo, c.ID)
@@ -69,7 +72,8 @@ func (r *clusterReviewer) isBuildOfBot(scope string, c review.Commit) bool {
 // omitsReapproval reports whether the review leaves out the new approval of a unit, because r.firstUnit needs none.
 func (r *clusterReviewer) omitsReapproval(unit string) bool {
 	first := r.firstUnit()
-	if first == "" || slices.ContainsFunc(r.status.Sync.Outdated, func(o status.Outdated) bool { return o.Deployment == first }) {
+	if first == "" ||
+		slices.ContainsFunc(r.status.Sync.Outdated, func(o status.Outdated) bool { return o.Deployment == first }) {
 		return false
 	}
 	r.omit(unit)

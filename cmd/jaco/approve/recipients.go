@@ -45,14 +45,22 @@ func nameDeploymentKeys(ctx context.Context, client recipientQuerier, environmen
 }
 
 // deploymentKeys returns the names of a folder's deployments by their age recipients.
-func deploymentKeys(ctx context.Context, client recipientQuerier, environments []string, folder string) map[string]string {
+func deploymentKeys(
+	ctx context.Context,
+	client recipientQuerier,
+	environments []string,
+	folder string,
+) map[string]string {
 	names := map[string]string{}
 	all := environments
 	if len(all) == 0 {
 		all = []string{""}
 	}
 	for _, environment := range all {
-		recipient, err := client.QueryRecipient(ctx, rpc.RecipientQuery{Unit: signing.UnitName(environments, folder, environment)})
+		recipient, err := client.QueryRecipient(
+			ctx,
+			rpc.RecipientQuery{Unit: signing.UnitName(environments, folder, environment)},
+		)
 		if err != nil {
 			continue
 		}

@@ -29,7 +29,9 @@ func TestNameDeploymentKeys(t *testing.T) {
 		"shop, shop (earlier key), the UNKNOWN key age1staging, the UNKNOWN key age1blog": nil,
 		"shop@prod, shop@prod (earlier key), shop@staging, the UNKNOWN key age1blog":      {"prod", "denied", "staging"},
 	} {
-		file := review.File{Summary: "the UNKNOWN key age1new, the UNKNOWN key age1old, the UNKNOWN key age1staging, the UNKNOWN key age1blog"}
+		file := review.File{
+			Summary: "the UNKNOWN key age1new, the UNKNOWN key age1old, the UNKNOWN key age1staging, the UNKNOWN key age1blog",
+		}
 		section := reviewSection{Review: &review.Review{Name: "shop", Files: []review.File{file}}}
 		nameDeploymentKeys(t.Context(), cluster, environments, []reviewGroup{{sections: []reviewSection{section}}})
 		if got := section.Files[0].Summary; got != want {

@@ -24,13 +24,26 @@ func TestReviewSummarizesSecrets(t *testing.T) {
 	}
 
 	const file = "deployments/pay/env/prod/password.sops.txt"
-	check(t, m.Write(map[string]string{"deployments/pay/compose.yaml": "services: {db: {image: db:1}}\n", "deployments/pay/env/prod/.env": "\n"}))
+	check(
+		t,
+		m.Write(
+			map[string]string{
+				"deployments/pay/compose.yaml":  "services: {db: {image: db:1}}\n",
+				"deployments/pay/env/prod/.env": "\n",
+			},
+		),
+	)
 	review("a new deployment")
 	check(t, m.Write(map[string]string{
 		"deployments/pay/compose.yaml": "services: {db: {image: db:1, secrets: [password]}}\nsecrets: {password: {file: password.sops.txt}}\n",
 	}))
 	m.SetSecret("one", file)
-	review("a new secret", "File "+file+" (new file)\n  values: added data; new readers: alice, bob, ", "pay@prod starts", "!(data key)")
+	review(
+		"a new secret",
+		"File "+file+" (new file)\n  values: added data; new readers: alice, bob, ",
+		"pay@prod starts",
+		"!(data key)",
+	)
 
 	check(t, m.Write(map[string]string{"deployments/pay/env/staging/.env": "\n"}))
 	m.SetSecret("two", "deployments/pay/env/staging/password.sops.txt")

@@ -16,7 +16,12 @@ import (
 type Follower func(ctx context.Context, client *rpc.Client, deployments []string, out, notes io.Writer) error
 
 // followRollouts waits for the deployments that signed changes start.
-func (s *reviewSession) followRollouts(ctx context.Context, client *rpc.Client, environments []string, signed []reviewTag) error {
+func (s *reviewSession) followRollouts(
+	ctx context.Context,
+	client *rpc.Client,
+	environments []string,
+	signed []reviewTag,
+) error {
 	units := startedUnits(environments, signed)
 	if len(units) == 0 {
 		return nil

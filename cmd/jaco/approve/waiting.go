@@ -69,7 +69,12 @@ func waitingRequests(st *status.Status, unit string) (lines []string) {
 		for _, action := range d.Actions {
 			isReviewable := action.Action == signing.ActionExec && action.Review != ""
 			if action.Approve != "" && !isReviewable && (unit == "" || unit == d.Name) {
-				lines = append(lines, terminal.Sanitize("The tag "+action.Tag+" waits for approval. To see how to approve it, run: jaco status "+d.DisplayName()))
+				lines = append(
+					lines,
+					terminal.Sanitize(
+						"The tag "+action.Tag+" waits for approval. To see how to approve it, run: jaco status "+d.DisplayName(),
+					),
+				)
 			}
 		}
 	}
@@ -174,7 +179,10 @@ func (b *inbox) reviewCommands(ctx context.Context, client *rpc.Client, r *clust
 			continue
 		}
 		if slices.Contains(c.signers, s.signerName()) {
-			fmt.Fprintln(s.out, review.Printable("You have signed the command in "+c.deployment+"/"+c.service+". It waits for another signer."))
+			fmt.Fprintln(
+				s.out,
+				review.Printable("You have signed the command in "+c.deployment+"/"+c.service+". It waits for another signer."),
+			)
 			continue
 		}
 		pushed, err := s.presentRequest(ctx, client, &c.approval)

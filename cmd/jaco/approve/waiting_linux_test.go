@@ -12,7 +12,11 @@ import (
 func TestOneListHasChangesReleasesAndCommands(t *testing.T) {
 	m := clitest.NewPipelineTeam(t, 2)
 	m.Stage("v2")
-	wantParts(t, m.As("alice").Type("audit review shop@prod --promote-from staging --sign"), "runs: jaco audit review --sign")
+	wantParts(
+		t,
+		m.As("alice").Type("audit review shop@prod --promote-from staging --sign"),
+		"runs: jaco audit review --sign",
+	)
 	m.Sh("mkdir -p deployments/blog && echo 'services: {web: {image: blog:1}}' > deployments/blog/compose.yaml")
 	wantParts(t, m.Type(signEdits), "Next, bob or carol runs: jaco audit review --sign")
 	const tag = "exec/shop@staging/web/1"
@@ -46,7 +50,13 @@ func TestOneListHasChangesReleasesAndCommands(t *testing.T) {
 func TestTagThatCannotCountIsRefusedBeforeTheDiff(t *testing.T) {
 	m := newEditingTeam(t, clitest.TeamRules(2))
 	m.Edit(clitest.ShopFile, "s/a0/a1/").Push()
-	wantParts(t, m.As("erin").Run("y\n", "audit review --sign"), "Your tag would not count", "!A: a1", "error: nothing was signed")
+	wantParts(
+		t,
+		m.As("erin").Run("y\n", "audit review --sign"),
+		"Your tag would not count",
+		"!A: a1",
+		"error: nothing was signed",
+	)
 	wantParts(t, m.Run("", "audit review"), "Your tag would not count", "A: a1")
 }
 

@@ -8,7 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
-// NotLocalError is returned by a command that acts on the local node, if a context or a variable selects a remote server.
+// NotLocalError is returned by a command that acts on the local node, if a context or a variable selects a remote
+// server.
 type NotLocalError struct{ selected Endpoint }
 
 func (e *NotLocalError) Error() string {

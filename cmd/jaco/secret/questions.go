@@ -94,7 +94,11 @@ func (a Questions) Ask(ctx context.Context) error {
 		}
 	}
 	if len(known) > 0 {
-		fmt.Fprintf(a.Out, "A former reader still knows these values. To change them, run:\n  %s\n\n", strings.Join(known, "\n  "))
+		fmt.Fprintf(
+			a.Out,
+			"A former reader still knows these values. To change them, run:\n  %s\n\n",
+			strings.Join(known, "\n  "),
+		)
 	}
 	if len(missing) > 0 {
 		return cli.WithHint(errors.New("the deployments were not pushed, because they lack secrets"),
@@ -172,7 +176,8 @@ func (a Questions) find(ctx context.Context, tree *worktree.Tree) (questions []q
 			continue
 		}
 		for _, name := range names {
-			questions = append(questions, question{path: file, variable: name, databases: databasesUsing(deployments, tree, file, name)})
+			questions = append(questions,
+				question{path: file, variable: name, databases: databasesUsing(deployments, tree, file, name)})
 		}
 	}
 	return questions, nil
@@ -201,7 +206,12 @@ func missingValues(tree *worktree.Tree, trust *signing.Trust, file string) (ques
 
 // knownValues returns the names of a file's unchanged values, if the edit takes the file from a person. The name is ""
 // for a file with one value.
-func (a Questions) knownValues(ctx context.Context, cluster *secretfile.Cluster, tree *worktree.Tree, file string) ([]string, error) {
+func (a Questions) knownValues(
+	ctx context.Context,
+	cluster *secretfile.Cluster,
+	tree *worktree.Tree,
+	file string,
+) ([]string, error) {
 	oldData, _ := fs.ReadFile(a.Before, file) // a missing file does not parse
 	newData, _ := tree.ReadFile(file)
 	before, errBefore := sops.Parse(file, oldData)
@@ -241,7 +251,8 @@ func databasesUsing(deployments []*desired.Deployment, tree *worktree.Tree, file
 	return names
 }
 
-// inEnvironment returns the path of a file of deployments/*/env/*/ in another environment. It returns other paths unchanged.
+// inEnvironment returns the path of a file of deployments/*/env/*/ in another environment. It returns other paths
+// unchanged.
 func inEnvironment(name, environment string) string {
 	parts := strings.Split(name, "/")
 	if len(parts) > 4 && parts[2] == signing.EnvironmentsDir {

@@ -14,8 +14,8 @@ import (
 const otherKeys = "an OpenPGP or cloud key"
 
 // UnknownReaders returns the recipients of a file that the cluster has no reason to trust. It trusts the signers who
-// may approve the file under the policy in force, the environments of the file's folder, and the readers of the approved
-// file who are not former signers.
+// may approve the file under the policy in force, the environments of the file's folder, and the readers of the
+// approved file who are not former signers.
 func (c *Cluster) UnknownReaders(ctx context.Context, path string, file *sops.File) (unknown []string, err error) {
 	at := Locate(c.Trust, path)
 	var known []string
@@ -48,7 +48,8 @@ func (c *Cluster) mayApprove(at Location, key string) bool {
 		environments = []string{at.Environment}
 	}
 	owner := readers.Owner(c.Trust, key)
-	return owner != nil && slices.ContainsFunc(environments, func(name string) bool { return c.Trust.In(name).MayApprove(at.Path, owner.Name) })
+	return owner != nil &&
+		slices.ContainsFunc(environments, func(name string) bool { return c.Trust.In(name).MayApprove(at.Path, owner.Name) })
 }
 
 func recipientsOf(file *sops.File) []string {

@@ -60,11 +60,25 @@ func (f *SignFlags) UpdateClone(ctx context.Context, dir string) error {
 // Such a file may be the plaintext of a secret, and no person reads the review of a script.
 func checkNoUntrackedFiles(ctx context.Context, dir string) error {
 	// The review reports a broken clone.
-	out, _ := localgit.Output(ctx, dir, "ls-files", "-z", "--full-name", "--others", "--exclude-standard", "--", ":/deployments", ":/clusters", ":/keys")
+	out, _ := localgit.Output(
+		ctx,
+		dir,
+		"ls-files",
+		"-z",
+		"--full-name",
+		"--others",
+		"--exclude-standard",
+		"--",
+		":/deployments",
+		":/clusters",
+		":/keys",
+	)
 	for name := range strings.SplitSeq(out, "\x00") {
 		if _, isEncrypted := sops.FormatOf(name); name != "" && !isEncrypted {
-			return cli.WithHint(fmt.Errorf("nothing was changed, because --sign would also push the untracked file %s", terminal.Sanitize(name)),
-				"Move the file out of the clone. If it belongs in the commit, add it with `git add`.")
+			return cli.WithHint(
+				fmt.Errorf("nothing was changed, because --sign would also push the untracked file %s", terminal.Sanitize(name)),
+				"Move the file out of the clone. If it belongs in the commit, add it with `git add`.",
+			)
 		}
 	}
 	return nil

@@ -19,7 +19,9 @@ func waitingShop(t testing.TB) *source {
 	shop.Actions[0].Review = "jaco audit review shop --sign"
 	shop.Actions[0].Reason = "the command has 1 of 2 approvals (alice); waiting for bob"
 	s.status.Sync.Pending = nil
-	s.status.Sync.Releases = []status.ProposedRelease{{Deployment: "shop", Have: []string{"alice"}, Review: "jaco audit review shop"}}
+	s.status.Sync.Releases = []status.ProposedRelease{
+		{Deployment: "shop", Have: []string{"alice"}, Review: "jaco audit review shop"},
+	}
 	return s
 }
 
@@ -45,20 +47,32 @@ func TestPagesShowWaitingReleasesAndCommands(t *testing.T) {
 	}
 	wantParts(t, tableRow(t, handler, "/?show=attention", "deployment-shop"), "release waits", "command waits")
 	wantInPage(t, pageAt(handler, "/deployments/blog"), "!a release is", "!the command has")
-	wantInPage(t, pageFor(t, s, desired.ReadScope{Deployments: []string{"blog"}}, "/"), "!a release is", "!the command has")
+	wantInPage(
+		t,
+		pageFor(t, s, desired.ReadScope{Deployments: []string{"blog"}}, "/"),
+		"!a release is",
+		"!the command has",
+	)
 }
 
 func TestPendingCardShowsTheEffectToItsReaders(t *testing.T) {
 	s := busyShop(t)
 	head := signing.Hash{0xc3}
-	s.status.Sync.Pending = []status.Pending{{Deployment: "shop", Revision: head.String(), Review: "jaco audit review shop --sign"}}
+	s.status.Sync.Pending = []status.Pending{
+		{Deployment: "shop", Revision: head.String(), Review: "jaco audit review shop --sign"},
+	}
 	s.review = &review.Review{Head: head}
 	wantInPage(t, pageAt(serve(t, s), "/"), "Effect No changed setting", ">jaco audit review --sign<")
 
 	image := desired.FieldChange{Field: "image", Old: "api:1", New: "api:2"}
 	s.review.Changes = []review.Change{{Service: "api", Kind: desired.Replaced, FieldChange: image}}
 	for _, path := range []string{"/", shopPage} {
-		wantInPage(t, pageFor(t, s, desired.ReadScope{Deployments: []string{"shop"}}, path), "Effect api image: api:1 → 2", "!No changed setting")
+		wantInPage(
+			t,
+			pageFor(t, s, desired.ReadScope{Deployments: []string{"shop"}}, path),
+			"Effect api image: api:1 → 2",
+			"!No changed setting",
+		)
 		wantInPage(t, pageFor(t, s, desired.ReadScope{Deployments: []string{"blog"}}, path), "!Effect", "!api:1")
 	}
 }

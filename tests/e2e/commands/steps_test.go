@@ -11,8 +11,8 @@ import (
 // printedStep matches the commands that patch files, or that sign and push them.
 var printedStep = regexp.MustCompile(`(?m)^ {2,5}jaco status plan --patch.*|jaco audit review \. --sign.*`)
 
-// followSteps runs the steps that an editing command has printed, and calls prepare before each command line. A review may
-// refuse a deployment that lacks privileges only if another step follows.
+// followSteps runs the steps that an editing command has printed, and calls prepare before each command line. A
+// review may refuse a deployment that lacks privileges only if another step follows.
 func (f *fleet) followSteps(edit result, prepare func()) {
 	f.t.Helper()
 	steps := printedStep.FindAllString(edit.stdout, -1)

@@ -39,12 +39,19 @@ type computer struct {
 
 func (tr *trial) newComputer(key *rig.Key) *computer {
 	c := &computer{trial: tr, key: key, home: filepath.Join(tr.Rig.Dir, "home-"+key.Name)}
-	tr.writeFiles(c.home, 0o700, map[string]string{"bin/ssh": fmt.Sprintf(sshScript, tr.nodeHome(), tr.Member(0).Node.NetNS)})
+	tr.writeFiles(
+		c.home,
+		0o700,
+		map[string]string{"bin/ssh": fmt.Sprintf(sshScript, tr.nodeHome(), tr.Member(0).Node.NetNS)},
+	)
 	tr.writeFiles(c.home, 0o600, map[string]string{
 		".ssh/id_ed25519":     string(rig.Must[[]byte](tr.T)(os.ReadFile(key.Private))),
 		".ssh/id_ed25519.pub": key.Public + "\n",
 		".git-credentials":    tr.host.PushURL("") + "\n",
-		".gitconfig":          fmt.Sprintf("[user]\nname = %s\nemail = %[1]s@example.com\n[credential]\nhelper = store\n", key.Name),
+		".gitconfig": fmt.Sprintf(
+			"[user]\nname = %s\nemail = %[1]s@example.com\n[credential]\nhelper = store\n",
+			key.Name,
+		),
 	})
 	tr.Check(os.Symlink(rig.Must[string](tr.T)(rig.Bin("jaco")), filepath.Join(c.home, "bin/jaco")))
 	tr.Check(os.Symlink(rig.Tool(tr.t(), "sops"), filepath.Join(c.home, "bin/sops")))

@@ -64,7 +64,9 @@ func changeByPullRequest(tr *trial) {
 	tr.editMessage(tr.dave)
 	out := tr.dave.enter(signEdits + " -m 'Welcome the customers'")
 	tr.bob.enter(tr.find(out, `runs: (jaco audit review --head .*)`))
-	tr.onOrigin("update-ref refs/heads/main " + tr.onOrigin("commit-tree -p main -m Squashed 'welcome^{tree}'")) // the forge's button
+	tr.onOrigin(
+		"update-ref refs/heads/main " + tr.onOrigin("commit-tree -p main -m Squashed 'welcome^{tree}'"),
+	) // the forge's button
 	tr.dave.enter("jaco status --wait")
 	tr.dave.enter("git switch main && git pull -q")
 }
@@ -125,12 +127,21 @@ func changeKey(tr *trial) {
 // alterRole lets alice find a database's container, and change the password in it.
 func (tr *trial) alterRole(deployment, password string) {
 	container := tr.find(tr.alice.enter("jaco status "+deployment+"/db"), `docker exec -it (\w+)`)
-	tr.alice.enter(fmt.Sprintf(`ssh root@node-1 "docker exec %s psql -U postgres -c \"alter role app password '%s'\""`, container, password))
+	tr.alice.enter(
+		fmt.Sprintf(
+			`ssh root@node-1 "docker exec %s psql -U postgres -c \"alter role app password '%s'\""`,
+			container,
+			password,
+		),
+	)
 }
 
 func changeDatabasePassword(tr *trial) {
 	tr.alterRole("shop@prod", secondPassword)
-	tr.alice.enter("jaco bootstrap secret "+secretFile("prod", "db_password")+" --sign", secretAnswer{"hidden", secondPassword})
+	tr.alice.enter(
+		"jaco bootstrap secret "+secretFile("prod", "db_password")+" --sign",
+		secretAnswer{"hidden", secondPassword},
+	)
 	tr.approve()
 	tr.checkLogin(shopProduction, firstPassword)
 }

@@ -115,7 +115,9 @@ func (tr *trial) approve() {
 }
 
 func createAndConnect(tr *trial) {
-	tr.alice.enter("ssh -A root@node-1 jaco bootstrap init --repo " + tr.fleetURL() + " --token-file " + tr.nodeHome() + "/git-token")
+	tr.alice.enter(
+		"ssh -A root@node-1 jaco bootstrap init --repo " + tr.fleetURL() + " --token-file " + tr.nodeHome() + "/git-token",
+	)
 	tr.alice.enter("git clone -b main " + tr.fleetURL())
 	tr.alice.enter("ssh root@node-1 jaco bootstrap token --read --name laptop --ttl 8760h | " + tr.createContext("-"))
 	// A person need not wait for the example, which the next task removes.
@@ -154,7 +156,9 @@ func (tr *trial) addPerson(name string) *computer {
 	p.sendFile(".ssh/id_ed25519.pub", tr.alice, name+".pub")
 	fingerprint := strings.Fields(p.enter("ssh-keygen -lf ~/.ssh/id_ed25519.pub"))[1]
 	wantText(tr.T, tr.alice.enter(fmt.Sprintf("jaco bootstrap signer add %s ~/%[1]s.pub --sign", name)), fingerprint)
-	tr.alice.enter(fmt.Sprintf("ssh root@node-1 jaco bootstrap token --read --name %s --owner %[1]s --ttl 8760h > ~/%[1]s.token", name))
+	tr.alice.enter(
+		fmt.Sprintf("ssh root@node-1 jaco bootstrap token --read --name %s --owner %[1]s --ttl 8760h > ~/%[1]s.token", name),
+	)
 	tr.alice.sendFile(name+".token", p, "token")
 	p.enter("git clone -b main " + tr.fleetURL())
 	p.enter(tr.createContext("~/token"))
@@ -195,7 +199,10 @@ func setUpBackups(tr *trial) {
 
 func addStaging(tr *trial) {
 	checkUntouched := tr.watchContainers(shopProduction, "blog")
-	tr.alice.enter("jaco bootstrap environment add shop staging --domain "+stagingDomain+" --sign", secretAnswer{"staging/db_password", ""})
+	tr.alice.enter(
+		"jaco bootstrap environment add shop staging --domain "+stagingDomain+" --sign",
+		secretAnswer{"staging/db_password", ""},
+	)
 	tr.approve()
 	tr.sites[stagingDomain] = tr.sites[productionDomain]
 	tr.checkLogin(shopStaging, firstPassword)
@@ -204,8 +211,10 @@ func addStaging(tr *trial) {
 
 func addThreePreviews(tr *trial) {
 	checkUntouched := tr.watchContainers(shopProduction, shopStaging, "blog")
-	tr.alice.enter("jaco bootstrap environment add shop amber blue coral --preview --domain 'shop-{env}.example.net' --sign",
-		secretAnswer{"@previews/db_password", ""})
+	tr.alice.enter(
+		"jaco bootstrap environment add shop amber blue coral --preview --domain 'shop-{env}.example.net' --sign",
+		secretAnswer{"@previews/db_password", ""},
+	)
 	tr.approve()
 	wantText(tr.T, tr.Member(0).Jaco("status"), "3 preview environments are free")
 	checkUntouched()
@@ -219,14 +228,17 @@ func (tr *trial) addBot(name, deployments string) {
 
 // connectRunner lets alice issue the pipeline's token, and paste it into the forge's form with the bots' keys.
 func (tr *trial) connectRunner(bots ...string) {
-	tr.alice.enter("ssh root@node-1 jaco bootstrap token --read --name ci --owner " + bots[0] + " --no-logs --ttl 8760h > ~/ci.token")
+	tr.alice.enter(
+		"ssh root@node-1 jaco bootstrap token --read --name ci --owner " + bots[0] + " --no-logs --ttl 8760h > ~/ci.token",
+	)
 	tr.runner = tr.newComputer(tr.NewKey("runner"))
 	for _, file := range append(bots, "ci.token") {
 		tr.alice.sendFile(file, tr.runner, file)
 	}
 }
 
-// runPipeline runs a job's script with a bot's key. The script has the variables of examples/ci, and $TAG is a version of the shop.
+// runPipeline runs a job's script with a bot's key. The script has the variables of examples/ci, and $TAG is a
+// version of the shop.
 func (tr *trial) runPipeline(bot, version, script string) string {
 	tr.T.Helper()
 	tr.builds++

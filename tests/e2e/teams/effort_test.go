@@ -113,7 +113,11 @@ func newTrial(t *testing.T) *trial {
 	c.Check(c.Git.InitBare(t.Context(), tr.origin()))
 	tr.host = rig.StartGitHTTP(t, &c.Rig.LAN.Space, filepath.Dir(tr.origin()))
 	tr.writeFiles(tr.nodeHome(), 0o700, map[string]string{
-		"jaco":      fmt.Sprintf("#!/bin/sh\nexec %q --socket %q \"$@\"\n", rig.Must[string](t)(rig.Bin("jaco")), c.Member(0).Socket),
+		"jaco": fmt.Sprintf(
+			"#!/bin/sh\nexec %q --socket %q \"$@\"\n",
+			rig.Must[string](t)(rig.Bin("jaco")),
+			c.Member(0).Socket,
+		),
 		"docker":    fmt.Sprintf("#!/bin/sh\nexec %q --host %q \"$@\"\n", docker, c.Member(0).Node.Engine.Host()),
 		"git-token": tr.host.User + ":" + tr.host.Password,
 	})

@@ -38,8 +38,9 @@ func MissingSecrets(out string) []string {
 	return secretCommand.FindAllString(advice, -1)
 }
 
-// Sign runs a command line that has --sign, and confirms its questions. If the command reports missing secrets, Sign sets
-// them with the printed commands, and runs the review again. It returns all output, and the number of command lines.
+// Sign runs a command line that has --sign, and confirms its questions. If the command reports missing secrets, Sign
+// sets them with the printed commands, and runs the review again. It returns all output, and the number of command
+// lines.
 func (s *Shell) Sign(line string) (out string, lines int) {
 	t := s.cluster.T
 	t.Helper()
