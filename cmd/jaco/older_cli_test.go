@@ -63,9 +63,7 @@ func TestOlderCLINamesBothVersions(t *testing.T) {
 	server := rpc.NewServer(node, node)
 	server.Attach(node, node, node, node)
 	m.Listen(server)
-	m.As(
-		"root",
-	).Sh(
+	m.As("root").Sh(
 		"echo 'field_of_a_later_release: true' >> trust.yaml && git commit -qam Later && git push -q origin HEAD:main",
 	)
 	m.Node.At.Commit = rig.Must[signing.Hash](t)(signing.ParseHash(strings.TrimSpace(m.Sh("git rev-parse HEAD"))))

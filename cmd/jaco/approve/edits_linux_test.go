@@ -78,9 +78,8 @@ func TestEditsAreSignedPushedAndAwaited(t *testing.T) {
 		"shop starts with 1 approval (alice)", "Pushed", "shop  Synced  Healthy", "!error")
 	m.WantWaiting()
 	wantParts(t, onOrigin(m, "README.md"), "!more")
-	if got := m.Sh("git status --porcelain --branch && git log -1 --format=%s"); strings.TrimSpace(
-		got,
-	) != "## main...origin/main\nM  README.md\nChange A" {
+	got := m.Sh("git status --porcelain --branch && git log -1 --format=%s")
+	if strings.TrimSpace(got) != "## main...origin/main\nM  README.md\nChange A" {
 		t.Errorf("the clone has:\n%s", got)
 	}
 }
@@ -185,9 +184,7 @@ func TestRevertIsSignedLikeOtherEdits(t *testing.T) {
 
 func TestPolicyGetsItsVersionAndItsOwnCommit(t *testing.T) {
 	m := newEditingTeam(t, "rules: [{paths: ['deployments/**']}]\n")
-	m.As(
-		"root",
-	).Sh(
+	m.As("root").Sh(
 		"echo '    privileged: true' >> " + clitest.ShopFile + " && echo 'allow: [{deployment: shop, privileges: [privileged]}]' >> trust.yaml",
 	)
 	defer m.Deploy()()
@@ -279,9 +276,7 @@ func TestNewEnvironmentsGetTheirSecretsAndTheAuthorsApproval(t *testing.T) {
 		prompts = append(prompts, prompt)
 		return ""
 	}}
-	out = m.As(
-		"root",
-	).AtTerminal(
+	out = m.As("root").AtTerminal(
 		t.Context(),
 		person,
 		strings.Fields("bootstrap environment add shop a b --preview --sign")...)

@@ -88,9 +88,7 @@ func editWithInterference(t *testing.T, dice *rand.Rand, steps int, isRandom boo
 	m.As("root").SetSecret("value", secret)
 	m.PushAll("root")
 	if policyWaits := isRandom && dice.IntN(3) == 0; policyWaits {
-		m.As(
-			"root",
-		).Edit(
+		m.As("root").Edit(
 			"trust.yaml",
 			"s/^version: 1/version: 2/; s/^root: .*/root: {signers: [root, bob], threshold: 2}/",
 		).Push()
