@@ -188,7 +188,9 @@ func moveImportedVolume(m *month) {
 		m.mustPrint("jaco status plan", `x-jaco-node: .* → \{receipts: `+node)
 		m.shop.pushApproved("Move the receipts")
 		m.shop.waitForRollout()
-		started := regexp.MustCompile(`web\.1 on [\w-]+`).FindAllString(m.alice.Run("jaco audit --type plan-applied -o wide --since "+since), -1)
+		// The log also lists a plan that was refused, because the state had changed.
+		plans := m.alice.Run("jaco audit --type plan-applied -o wide --since " + since + " | grep -v '(refused: '")
+		started := regexp.MustCompile(`web\.1 on [\w-]+`).FindAllString(plans, -1)
 		if on := m.shop.node().Name(); on != node || len(started) != 1 {
 			m.t.Fatalf("the shop has started the replicas %v, and runs on %s; want one replica on %s", started, on, node)
 		}
