@@ -179,6 +179,7 @@ func (l *loop) execute(ctx context.Context, in *input, p *plan) {
 // state) before the cluster state, so that the cluster state is at least as new and contains every
 // claim that the view has verified.
 func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
+	l.disk.sizes.measureAfterLastWriter(l.containers, now)
 	in := &input{
 		cluster:       l.cfg.Cluster,
 		node:          l.cfg.Node,

@@ -39,8 +39,9 @@ type sizeMemory struct {
 
 // measurement is the timing of a volume's last measurement.
 type measurement struct {
-	at       time.Time
-	minDelay time.Duration // the minimum delay before the next measurement
+	at        time.Time
+	minDelay  time.Duration // the minimum delay before the next measurement
+	hadWriter bool          // a container could write to the volume afterwards
 }
 
 func newSizeMemory() sizeMemory {
@@ -74,6 +75,27 @@ func (s *sizeMemory) writerStarted(name string, started time.Time) {
 	}
 }
 
+// measureAfterLastWriter schedules an immediate measurement of each empty volume whose last writer has stopped since it
+// was measured. Status would otherwise call it empty for up to emptyMeasureInterval, and not offer its data.
+func (s *sizeMemory) measureAfterLastWriter(containers map[string]*observation, now time.Time) {
+	for name, last := range s.last {
+		if last.hadWriter && s.isEmpty[name] && !hasWriter(containers, name) {
+			last.hadWriter = false
+			s.last[name] = last
+			s.schedule(name, now)
+		}
+	}
+}
+
+func hasWriter(containers map[string]*observation, volume string) bool {
+	for _, c := range containers {
+		if (c.Status == engine.StatusRunning || c.Status == engine.StatusPaused) && c.WritesTo(volume) {
+			return true
+		}
+	}
+	return false
+}
+
 // onMeasured records a size, where 0 means unknown, and schedules the next measurement.
 func (l *loop) onMeasured(name string, size int64, isEmpty bool, took time.Duration) {
 	s, now := &l.disk.sizes, time.Now()
@@ -85,7 +107,7 @@ func (l *loop) onMeasured(name string, size int64, isEmpty bool, took time.Durat
 		limit = emptyMeasureInterval
 	}
 	minDelay := max(minMeasureInterval, measureCostFactor*took)
-	s.last[name] = measurement{at: now, minDelay: minDelay}
+	s.last[name] = measurement{at: now, minDelay: minDelay, hadWriter: hasWriter(l.containers, name)}
 	delete(s.due, name)
 	if isEmpty && l.volumes[name].Labels[engine.LabelDeployment] == "" { // a person may fill it for a revision that waits
 		s.schedule(name, now.Add(limit))

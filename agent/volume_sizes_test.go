@@ -98,6 +98,27 @@ func TestEmptyVolumeIsReported(t *testing.T) {
 	})
 }
 
+func TestEmptyVolumeIsMeasuredAfterItsWriterStops(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.changeState(func(s *fakeState) { s.format = cluster.FormatNewest })
+		eng := &sizedEngine{}
+		eng.isEmpty.Store(true)
+		w.startOnVolume(eng)
+		w.advance(2 * time.Hour)
+		for calls := eng.calls.Load(); eng.calls.Load() == calls; {
+			w.advance(time.Second)
+		}
+		eng.isEmpty.Store(false)
+		w.state.stop("a")
+		w.advance(emptyMeasureInterval / 2)
+		w.changeState(func(s *fakeState) {
+			if s.volumes["jaco_shop_data"].Empty {
+				t.Error("the volume is still reported as empty")
+			}
+		})
+	})
+}
+
 func TestIdleVolumeIsRarelyMeasured(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		eng := &sizedEngine{}

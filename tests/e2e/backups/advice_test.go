@@ -119,7 +119,7 @@ func TestRenamedEnvironment(t *testing.T) {
 		return stage.Deployment(st, "notes--staging") == nil, stage.Summary(st)
 	})
 	c.tag("approve/notes@qa/1")
-	advice := c.awaitReason("notes--qa", "would start empty")
+	advice := c.awaitReason("notes--qa", "- {deployment") // the node has seen the new file
 	c.trust(environments + "allow:\n  " + c.find(`(- \{deployment.*\]\})`, advice) + "\n")
 	c.Deploy(map[string]string{
 		c.find(`under volumes.data in (\S+)`, advice): "volumes: {data: {" + c.find("`(x-jaco-from[^`]+)`", advice) + "}}\n",
