@@ -12,7 +12,7 @@ const PullCommand = "git pull -q --rebase --autostash -S"
 // CleanPullCommand updates a clone, and first moves its edits to git's stash. A revert would overwrite them, or sign them too.
 const CleanPullCommand = "git stash -u && git pull -q --rebase -S"
 
-// PushCommand pushes a new commit, also if a bot has pushed meanwhile.
+// PushCommand rebases a new commit onto the remote branch, and pushes it.
 const PushCommand = PullCommand + " && git push"
 
 // SignEditsCommand returns the command that shows, signs and pushes the edits of a clone. The message may be "".

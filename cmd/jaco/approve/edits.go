@@ -89,7 +89,7 @@ type editsReview struct {
 	workspace workspace
 	message   string // of the commits; "" selects a default
 
-	// Both are nil unless a node answers.
+	// Both are nil if no node is reachable.
 	node   *rpc.Position
 	status *status.Status
 }
@@ -212,7 +212,7 @@ func (e *editsReview) askForSecrets(ctx context.Context) error {
 	})
 }
 
-// present shows a draft. With --sign, it asks, and pushes the commit. It reports whether the deployed branch has it.
+// present shows a draft. With --sign, it prompts and then pushes. It reports whether the deployed branch has it.
 func (e *editsReview) present(ctx context.Context, d *editsDraft) (isOnBranch bool, err error) {
 	s := e.session
 	if s.sign && s.key != "" {

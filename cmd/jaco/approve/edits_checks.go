@@ -71,7 +71,7 @@ type encryptedFile struct {
 	path string
 }
 
-// newSecrets returns the encrypted files of a draft, except those that it only moves. It returns an error for a file
+// newSecrets returns the encrypted files of a draft, except for renamed files. It returns an error for a file
 // whose readers cannot be determined.
 func newSecrets(d *editsDraft) (files []encryptedFile, err error) {
 	repo := d.branch.repo

@@ -46,7 +46,7 @@ func (p *editsPusher) push(ctx context.Context) (isOnBranch bool, err error) {
 			return false, errors.Join(refusal, err)
 		}
 		switch {
-		case refusal == nil || w.repo.Contains(ctx, w.branch.Commit, id): // the host's answer may have been lost
+		case refusal == nil || w.repo.Contains(ctx, w.branch.Commit, id): // a push can succeed although git fails
 			fmt.Fprintf(p.out, "Pushed %s to %s\n", id.Short(), w.branch.Name)
 			p.updateClone(ctx, id)
 			return true, p.approveNewEnvironments(ctx, id)

@@ -57,7 +57,7 @@ func (f *SignFlags) UpdateClone(ctx context.Context, dir string) error {
 }
 
 // checkNoUntrackedFiles returns an error if a commit of the deployments would add a plain file that git does not track.
-// Such a file may be the plaintext of a secret, and no person reads the review of a script.
+// The file may contain a secret in plaintext, and a script does not check the review.
 func checkNoUntrackedFiles(ctx context.Context, dir string) error {
 	// The review reports a broken clone.
 	out, _ := localgit.Output(
