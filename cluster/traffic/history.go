@@ -23,6 +23,8 @@ var (
 	mostSpan = span{30 * time.Second, 20}
 	// riseSpan is the span in which the share of failures must be far above the usual share, for riseLasts.
 	riseSpan = span{Window, 150}
+	// pauseSpan is the span of served requests that separates an outage from earlier failures.
+	pauseSpan = span{15 * time.Second, 20}
 	// These spans show the end of an outage. A partial outage needs many requests for that, because a few requests
 	// often succeed by chance.
 	fullRecoverySpan    = span{20 * time.Second, 1}
@@ -64,16 +66,18 @@ type history struct {
 
 // bucket sums the samples that arrived within SampleInterval of a time.
 type bucket struct {
-	at time.Time
+	at    time.Time // when the first sample arrived
+	until time.Time // when the last sample arrived
 	Counts
 	failures Failures
 }
 
 // verdict describes the requests that show an outage.
 type verdict struct {
-	since    time.Time // when the first failures arrived
+	since    time.Time // by when the first failures had arrived
 	servedAt time.Time // when the requests before them arrived; equal to since if that is unknown
 	counts   Counts    // from since on
+	failures int64     // also counts the failures before a pause
 }
 
 func (h *history) add(c Counts, f Failures, now time.Time) {
@@ -81,6 +85,7 @@ func (h *history) add(c Counts, f Failures, now time.Time) {
 		h.expire(now)
 		h.buckets = append(h.buckets, bucket{at: now})
 	}
+	h.newest().until = now
 	h.newest().Add(c)
 	h.newest().failures.Add(f)
 }
@@ -117,7 +122,7 @@ func (h *history) within(s span, now time.Time) []bucket {
 
 // since returns the buckets from a time on.
 func (h *history) since(at time.Time) []bucket {
-	first, _ := slices.BinarySearchFunc(h.buckets, at, func(b bucket, at time.Time) int { return b.at.Compare(at) })
+	first, _ := slices.BinarySearchFunc(h.buckets, at, func(b bucket, at time.Time) int { return b.until.Compare(at) })
 	return h.buckets[first:]
 }
 
@@ -183,7 +188,7 @@ func (h *history) haveRisen(now time.Time) *verdict {
 	if h.hasLongPolls() {
 		failed = weighUnanswered(1.0 / 3)
 	}
-	if v := h.exceeds(limit, riseSpan, riseLasts, failed, now); v != nil && failed(v.counts) >= minRiseFailures {
+	if v := h.exceeds(limit, riseSpan, riseLasts, failed, now); v != nil && v.failures >= minRiseFailures {
 		return v
 	}
 	return nil
@@ -209,8 +214,33 @@ func (h *history) exceeds(limit float64, s span, lasts time.Duration, failed fun
 	if lasted < lasts || (share{failed(all), max(all.total(), s.requests)}).rate() <= limit {
 		return nil
 	}
-	first := start + slices.IndexFunc(buckets, isBad)
-	return &verdict{since: h.buckets[first].at, servedAt: h.buckets[max(first-1, 0)].at, counts: sum(h.buckets[first:])}
+	first := start + onset(buckets, limit, failed)
+	return &verdict{
+		since:    h.buckets[first].until,
+		servedAt: h.buckets[max(first-1, 0)].until,
+		counts:   sum(h.buckets[first:]),
+		failures: failed(sum(buckets[slices.IndexFunc(buckets, isBad):])),
+	}
+}
+
+// onset returns the index of the bucket in which the present failures began. The newest bucket must exceed the limit.
+// Failures before a pause have another cause: for example, they must not hide that a release began the outage.
+func onset(buckets []bucket, limit float64, failed func(Counts) int64) int {
+	first := len(buckets) - 1
+	var between Counts
+	for i, b := range slices.Backward(buckets) {
+		if (share{failed(b.Counts), b.total()}).rate() > limit {
+			first = i
+			between = Counts{}
+			continue
+		}
+		between.Add(b.Counts)
+		isLong := buckets[first].at.Sub(b.at) >= pauseSpan.period && between.total() >= pauseSpan.requests
+		if isLong && (share{failed(between), between.total()}).rate() <= limit/2 {
+			break
+		}
+	}
+	return first
 }
 
 // hasRecovered reports whether the requests of a span show the end of an outage with the given share of failures. Their

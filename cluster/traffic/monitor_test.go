@@ -212,3 +212,37 @@ func TestHangIsAnOutageDespiteLongPolls(t *testing.T) {
 	s.serve(3*time.Minute, repeated(Counts{Requests: 5, Unanswered: 5}))
 	s.wantEvents(t, begun)
 }
+
+// An outage must not begin before the release that has caused it. Otherwise the release would count as its repair.
+func TestOutageBeginsAfterItsRelease(t *testing.T) {
+	tests := map[string]func(*shop){
+		"a burst of errors half a minute earlier": func(s *shop) {
+			s.serve(2*SampleInterval, steady(75, 75))
+			s.serve(30*time.Second, steady(75, 0))
+			s.release(2)
+		},
+		"another node's sample just before the release": func(s *shop) {
+			s.now = s.now.Add(SampleInterval)
+			s.record(counts(5, 0), nil)
+			s.now = s.now.Add(time.Second)
+			s.release(2)
+			s.now = s.now.Add(3 * time.Second)
+			s.record(counts(75, 19), nil)
+		},
+	}
+	for name, release := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := newShop()
+			s.serve(10*time.Minute, steady(75, 0))
+			release(s)
+			s.serve(time.Minute, steady(75, 19))
+			releasedAt := s.service.Rollout.StartedAt
+			if o := s.summary().Outage; o == nil || o.Began.Before(releasedAt) {
+				t.Errorf("the outage is %+v, want one that began after %s", o, releasedAt)
+			}
+			if len(s.events) != 1 {
+				t.Errorf("the events are %q, want one", s.events)
+			}
+		})
+	}
+}
