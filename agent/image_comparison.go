@@ -105,7 +105,13 @@ func startComparison(run context.Context, x *executor, update imageUpdate) *imag
 			from, fromErr := x.images.Lookup(ctx, update.from)
 			// A deleted image has no known paths, and must not block the update.
 			if toErr == nil && (fromErr == nil || errors.Is(fromErr, engine.ErrNotFound)) {
-				x.put(imagesCompared{comparison, liveness.ImageVolumes{SpecHash: update.specHash, Old: volumePaths(from), New: volumePaths(to)}})
+				x.put(imagesCompared{comparison, liveness.ImageVolumes{
+					SpecHash: update.specHash,
+					Old:      volumePaths(from),
+					New:      volumePaths(to),
+					OldData:  reportedPath(from.DataDirectory),
+					NewData:  reportedPath(to.DataDirectory),
+				}})
 				return
 			}
 			if !wait.Sleep(ctx, mountRetryDelay) {
@@ -120,10 +126,12 @@ func startComparison(run context.Context, x *executor, update imageUpdate) *imag
 func volumePaths(image engine.Image) []string {
 	paths := slices.Clone(image.Volumes[:min(len(image.Volumes), maxImageVolumes)])
 	for i, path := range paths {
-		paths[i] = display.Cut(engine.Sanitize(path), maxImageVolumeBytes)
+		paths[i] = reportedPath(path)
 	}
 	return paths
 }
+
+func reportedPath(path string) string { return display.Cut(engine.Sanitize(path), maxImageVolumeBytes) }
 
 // results returns the value of liveness.PrefetchStatus.Volumes.
 func (all imageComparisons) results() (byReplica map[string]liveness.ImageVolumes) {

@@ -14,6 +14,9 @@ const (
 	ShareWritesField = "x-jaco-share-writes"
 )
 
+// DataDirectoryVariable is the environment variable that names the directory of a PostgreSQL server's files.
+const DataDirectoryVariable = "PGDATA"
+
 // readPathList reads a field of a service whose value is an absolute path or a list of them. The result is sorted.
 func readPathList(b *builder, svc types.ServiceConfig, field string) []string {
 	value := svc.Extensions[field]

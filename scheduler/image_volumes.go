@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -13,13 +14,15 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// imageSwitch is an update that changes the image of a service and keeps mounts with data. If the new image declares its
-// VOLUME at another path, the service would start empty, on an unnamed volume.
+// imageSwitch is an update that keeps the mounts with a service's data, but may change where the service looks for it.
+// The service would start empty if the new image declares its VOLUME at another path, or if PGDATA changes.
 type imageSwitch struct {
 	deployment *desired.Deployment // has the spec to
 	from, to   *desired.Service
 	// mounts lists the named volumes and host paths that keep their target, and have no new entry in x-jaco-leave-data.
 	mounts []verified.DataMount
+	// sameData lists those mounts that also keep their storage. It is empty under rules that do not check PGDATA.
+	sameData []verified.DataMount
 }
 
 // newImageSwitch describes the replacement of an old replica of s. The result has no mounts if there is nothing to check,
@@ -32,25 +35,74 @@ func newImageSwitch(newest *verified.Accepted, s *service, old *cluster.Replica)
 		return imageSwitch{}
 	}
 	change := imageSwitch{deployment: is.Desired, from: was.Desired.Service(old.Service), to: s.spec}
-	if s.spec.Job || !verified.MayChangeImage(change.from, change.to) {
+	checksData := is.Rules >= signing.RulesRelease8
+	changesData := checksData && dataDirectory(change.from, "") != dataDirectory(change.to, "")
+	if s.spec.Job || !changesData && !verified.MayChangeImage(change.from, change.to) {
 		return change
 	}
 	earlier := verified.DataMounts(was.Desired, change.from)
 	for _, m := range verified.DataMounts(is.Desired, change.to) {
 		keepsTarget := slices.ContainsFunc(earlier, func(o verified.DataMount) bool { return o.Target == m.Target })
 		isConfirmed := slices.Contains(change.to.LeaveData, m.Target) && !slices.Contains(change.from.LeaveData, m.Target)
-		if keepsTarget && !isConfirmed && m.Location() != "" {
-			change.mounts = append(change.mounts, m)
+		if !keepsTarget || isConfirmed || m.Location() == "" {
+			continue
+		}
+		change.mounts = append(change.mounts, m)
+		keepsStorage := func(o verified.DataMount) bool { return o.Target == m.Target && o.Storage == m.Storage }
+		if checksData && slices.ContainsFunc(earlier, keepsStorage) {
+			change.sameData = append(change.sameData, m)
 		}
 	}
 	return change
 }
 
-// problem describes the mounts that lose their VOLUME while an unmounted VOLUME appears. It returns "" if there are none.
-func (c imageSwitch) problem(declared liveness.ImageVolumes) string {
-	unmounted := slices.DeleteFunc(slices.Clone(declared.New), func(path string) bool {
-		isMounted := slices.ContainsFunc(c.to.Container.Mounts, func(m desired.Mount) bool { return m.Target == path })
-		return isMounted || slices.Contains(declared.Old, path)
+// dataDirectory returns the PGDATA of a service whose image has the given value, or "".
+func dataDirectory(s *desired.Service, ofImage string) string {
+	directory := cmp.Or(s.Container.Environment[desired.DataDirectoryVariable], ofImage)
+	if directory == "" {
+		return ""
+	}
+	return path.Clean(directory)
+}
+
+// directoryProblem describes a change of PGDATA by which the service would leave its data. It returns "" if there is
+// none.
+func (c imageSwitch) directoryProblem(declared liveness.ImageVolumes) string {
+	was := dataDirectory(c.from, declared.OldData)
+	is := dataDirectory(c.to, declared.NewData)
+	if was == "" || was == is {
+		return ""
+	}
+	for _, m := range slices.Backward(c.sameData) { // the mounts are sorted, so the innermost comes first
+		if !desired.PathWithin(was, m.Target) {
+			continue
+		}
+		return cluster.JoinReasons(
+			fmt.Sprintf("%s would no longer be %s, where the database has its files in %s",
+				desired.DataDirectoryVariable, was, m.Storage),
+			fmt.Sprintf("to keep using them, set `%s: %s` in the service's environment",
+				desired.DataDirectoryVariable, was),
+			fmt.Sprintf("to leave them, add `%s: [%s]` %s",
+				desired.LeaveDataField, m.Target, c.deployment.SettingsFile().ServicePlace(c.to.Name)),
+			c.usedEntryNote(m.Target))
+	}
+	return ""
+}
+
+// usedEntryNote returns advice if x-jaco-leave-data already has a target, or else "". Each entry acts once.
+func (c imageSwitch) usedEntryNote(target string) string {
+	if !slices.Contains(c.from.LeaveData, target) {
+		return ""
+	}
+	return fmt.Sprintf("the entry %s was used before, so first push the earlier version without it", target)
+}
+
+// volumeProblem describes the mounts that lose their VOLUME while an unmounted VOLUME appears. It returns "" if there
+// are none.
+func (c imageSwitch) volumeProblem(declared liveness.ImageVolumes) string {
+	unmounted := slices.DeleteFunc(slices.Clone(declared.New), func(target string) bool {
+		isMounted := slices.ContainsFunc(c.to.Container.Mounts, func(m desired.Mount) bool { return m.Target == target })
+		return isMounted || slices.Contains(declared.Old, target)
 	})
 	var stranded []verified.DataMount
 	for _, m := range c.mounts {
@@ -68,8 +120,8 @@ func (c imageSwitch) problem(declared liveness.ImageVolumes) string {
 	return c.describe(stranded, unmounted)
 }
 
-func isWithinAny(path string, directories []string) bool {
-	return slices.ContainsFunc(directories, func(dir string) bool { return desired.PathWithin(path, dir) })
+func isWithinAny(target string, directories []string) bool {
+	return slices.ContainsFunc(directories, func(dir string) bool { return desired.PathWithin(target, dir) })
 }
 
 // describe returns the facts and both remedies. Moving a mount needs x-jaco-leave-data too, because the DataGate holds it otherwise.
@@ -78,9 +130,7 @@ func (c imageSwitch) describe(stranded []verified.DataMount, unmounted []string)
 	for _, m := range stranded {
 		places = append(places, fmt.Sprintf("%s at %s", m.Storage, m.Target))
 		targets = append(targets, m.Target)
-		if slices.Contains(c.from.LeaveData, m.Target) {
-			notes = append(notes, fmt.Sprintf("the entry %s was used before, so first push the earlier image without it", m.Target))
-		}
+		notes = append(notes, c.usedEntryNote(m.Target))
 	}
 	facts := fmt.Sprintf("image %s no longer declares a VOLUME for %s, and would get an empty volume at %s",
 		desired.ShortImage(c.to.Container.Image), strings.Join(places, " and "), strings.Join(unmounted, " and "))
@@ -100,7 +150,7 @@ func (ic *imageChecker) volumeWait(s *service, old *cluster.Replica) (why string
 		return "", false
 	}
 	if beat := ic.reports()[old.Node]; beat != nil && beat.Volumes[old.ID].SpecHash == s.spec.SpecHash {
-		why = change.problem(beat.Volumes[old.ID])
+		why = cmp.Or(change.volumeProblem(beat.Volumes[old.ID]), change.directoryProblem(beat.Volumes[old.ID]))
 		return why, why != ""
 	}
 	if len(ic.fullNodes(s, old)) > 0 { // the node cannot pull the image, and the replica may be able to leave it

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -85,7 +86,7 @@ func TestMovedVolumeNeedsANewConfirmation(t *testing.T) {
 	m, _ := newPathShop(t, confirmed("v1"))
 	m.shipMovedImage(confirmed("v2"))
 	m.wantRunning("v1-db:2")
-	m.wantStatus("the entry /data was used before, so first push the earlier image without it")
+	m.wantStatus("the entry /data was used before, so first push the earlier version without it")
 	m.ship(svc("db", "v1", 2, volume("data")))
 	m.shipMovedImage(confirmed("v2"))
 	m.wantRunning("v2-db:2")
@@ -138,5 +139,55 @@ func TestVolumeMoveWaitsForImageCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.wantPlacement(t, step.want)
+	}
+}
+
+func TestChangeOfDataDirectory(t *testing.T) {
+	for name, test := range map[string]struct {
+		oldImage, newImage string // the PGDATA of the images; the data is mounted at /data
+		was, is            string // the PGDATA of the compose files
+		isConfirmed        bool
+		rules              signing.Rules
+		stops              bool
+	}{
+		"set to a subdirectory":      {oldImage: "/data", newImage: "/data", is: "/data/pg", stops: true},
+		"set outside of the volume":  {oldImage: "/data", newImage: "/data", is: "/tmp/pg", stops: true},
+		"removed":                    {oldImage: "/data", newImage: "/data", was: "/data/pg", stops: true},
+		"changed by the image":       {oldImage: "/data", newImage: "/data/18/docker", stops: true},
+		"set to the default":         {oldImage: "/data", newImage: "/data", is: "/data/"},
+		"kept despite the new image": {oldImage: "/data", newImage: "/data/18/docker", is: "/data"},
+		"was outside of the volume":  {was: "/tmp/pg", is: "/data"},
+		"confirmed":                  {was: "/data", is: "/data/pg", isConfirmed: true},
+		"under earlier rules":        {was: "/data", is: "/data/pg", rules: signing.RulesRelease7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDirectory := func(directory string) func(*desired.Service) {
+				return func(s *desired.Service) { s.Container.Environment = map[string]string{"PGDATA": directory} }
+			}
+			m, _ := newPathShop(t, dbService("v1", withDirectory(test.was)))
+			next := dbService("v2", withDirectory(test.is))
+			if test.oldImage == test.newImage {
+				next.Container.Image = "db:v1"
+			}
+			if test.isConfirmed {
+				leavesDataAt("/data")(&next)
+			}
+			m.commit("", next)
+			m.view.Deployments["shop"].Rules = cmp.Or(test.rules, signing.RulesRelease8)
+			m.reportVolumes("v2-db", "/data", "/data")
+			for id, report := range m.images["n1"].Volumes {
+				report.OldData = test.oldImage
+				report.NewData = test.newImage
+				m.images["n1"].Volumes[id] = report
+			}
+			m.run()
+			if !test.stops {
+				m.wantRunning("v2-db:1")
+				return
+			}
+			m.wantRunning("v1-db:1")
+			m.wantStarts("v2-db", 0)
+			m.wantStatus("set `PGDATA: " + cmp.Or(test.was, test.oldImage) + "`")
+		})
 	}
 }

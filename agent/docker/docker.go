@@ -30,6 +30,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // unpauseTimeout limits the unpause in Recheck, which runs even if the caller's context has ended.
@@ -99,6 +100,11 @@ func (e *Engine) Image(ctx context.Context, reference string) (engine.Image, err
 			img.Volumes = append(img.Volumes, path.Clean(target))
 		}
 		slices.Sort(img.Volumes)
+		for _, variable := range res.Config.Env {
+			if value, found := strings.CutPrefix(variable, desired.DataDirectoryVariable+"="); found {
+				img.DataDirectory = value
+			}
+		}
 	}
 	return img, nil
 }

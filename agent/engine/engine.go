@@ -267,6 +267,8 @@ type Image struct {
 	Digest string
 	// Volumes are the paths that the image declares as volumes.
 	Volumes []string
+	// DataDirectory is the value of desired.DataDirectoryVariable in the image, or "".
+	DataDirectory string
 	// PreStopLabel is the value of LabelPreStop in the image itself.
 	PreStopLabel string
 }

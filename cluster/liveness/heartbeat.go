@@ -218,10 +218,15 @@ type ImageVolumes struct {
 	SpecHash string   `json:"spec_hash"` // of the replacement
 	Old      []string `json:"old,omitempty"`
 	New      []string `json:"new,omitempty"`
+	// OldData and NewData are the images' values of desired.DataDirectoryVariable.
+	OldData string `json:"old_data,omitempty"`
+	NewData string `json:"new_data,omitempty"`
 }
 
 func (v ImageVolumes) equal(other ImageVolumes) bool {
-	return v.SpecHash == other.SpecHash && slices.Equal(v.Old, other.Old) && slices.Equal(v.New, other.New)
+	hasSameVolumes := slices.Equal(v.Old, other.Old) && slices.Equal(v.New, other.New)
+	hasSameData := v.OldData == other.OldData && v.NewData == other.NewData
+	return v.SpecHash == other.SpecHash && hasSameVolumes && hasSameData
 }
 
 // AcceptedNone is the value of PrefetchStatus.Accepted if no claim was accepted. No claim can have

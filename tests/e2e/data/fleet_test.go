@@ -37,6 +37,7 @@ type database struct {
 	backup   bool   // add a second service that reads the volume
 	tag      string
 	env      string
+	variable string // another entry of the environment
 	target   string // replaces /data as the target of the mount
 	setting  string // another line of the service
 }
@@ -70,12 +71,12 @@ func (d database) compose(deployment string) string {
     image: %s:%s
     pull_policy: never
     restart: unless-stopped
-    environment: {DEPLOYMENT: %s, GREETING: %q}
+    environment: {DEPLOYMENT: %s, GREETING: %q, %s}
     healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 20s, timeout: 5s, retries: 10}
 %s    deploy:
       replicas: %d
       update_config: {monitor: 1s}
-`, d.service, d.image, cmp.Or(d.tag, "1"), deployment, d.env, mount, d.replicas)
+`, d.service, d.image, cmp.Or(d.tag, "1"), deployment, d.env, d.variable, mount, d.replicas)
 	if d.node != "" {
 		fmt.Fprintf(&b, "      placement: {constraints: [\"node.hostname == %s\"]}\n", d.node)
 	}

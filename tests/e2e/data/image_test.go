@@ -27,11 +27,11 @@ func buildImages(c *stage.Cluster) {
 	refs := []string{plainImage + ":1", plainImage + ":2", volumeImage + ":1", volumeImage + ":2", volumeImage + ":" + movedTag}
 	version := map[string]any{"Env": []string{"VERSION=2"}}
 	// With SIGINT, PostgreSQL shuts down without waiting for clients to disconnect.
-	c.Check(first.Derive(ctx, image.Ref, refs[0], map[string]any{"StopSignal": "SIGINT"}))
+	c.Check(first.Derive(ctx, image.Ref, refs[0], map[string]any{"StopSignal": "SIGINT", "Env": []string{"PGDATA=/data"}}))
 	c.Check(first.Derive(ctx, refs[0], refs[1], version))
 	c.Check(first.Derive(ctx, refs[0], refs[2], map[string]any{"Volumes": map[string]any{"/data": struct{}{}}}))
 	c.Check(first.Derive(ctx, refs[2], refs[3], version))
-	c.Check(first.Derive(ctx, refs[0], refs[4], map[string]any{"Env": []string{"DATA=/moved"}, "Volumes": map[string]any{"/moved": struct{}{}}}))
+	c.Check(first.Derive(ctx, refs[0], refs[4], map[string]any{"Env": []string{"PGDATA=/moved"}, "Volumes": map[string]any{"/moved": struct{}{}}}))
 	var others []*rig.Docker
 	for _, node := range c.Rig.Nodes[1:] {
 		others = append(others, node.Engine.Docker)

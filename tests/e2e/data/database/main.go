@@ -36,7 +36,7 @@ const owner = 999
 
 // Paths in the image.
 var (
-	volume   = cmp.Or(os.Getenv("DATA"), "/data")
+	volume   = cmp.Or(os.Getenv("PGDATA"), "/data")
 	cluster  = volume + "/pgdata"
 	identity = volume + "/identity" // the data set's ID, readable without the server
 )
