@@ -66,6 +66,17 @@ func Obstacles(v *desired.Volume, isGone func(node string) bool) []string {
 	return settings
 }
 
+// GoneNodeSettings returns the settings of a volume that name a node that is gone.
+func GoneNodeSettings(v *desired.Volume, isGone func(node string) bool) (settings []string) {
+	if v.Home != "" && isGone(v.Home) {
+		settings = append(settings, homeSetting)
+	}
+	if v.Node != "" && isGone(v.Node) {
+		settings = append(settings, nodeSetting)
+	}
+	return settings
+}
+
 // Declared returns a volume, or a host path with backups, as the files declare it.
 func (r *Restore) Declared(files Files, name string) (*desired.Volume, error) {
 	d, err := r.compile(files)

@@ -14,16 +14,20 @@ import (
 
 // Unpin removes the placement that allows the users of a volume or host path to run only on nodes that are
 // gone. It returns the edited files and the names of those services and jobs. It does not change its argument.
-func (r *Restore) Unpin(files Files, volume string, isGone func(node string) bool) (_ Files, unpinned []string, err error) {
+// For an unnamed volume, pass its service instead of a volume.
+func (r *Restore) Unpin(files Files, volume, service string,
+	isGone func(node string) bool) (_ Files, unpinned []string, err error) {
 	d, err := r.compile(files)
-	if err != nil || d.Volume(volume) == nil {
+	if err != nil {
 		return files, nil, err
 	}
 	files = maps.Clone(files)
 	pins := pinRemover{r, files, isGone}
 	for i := range d.Services {
 		s := &d.Services[i]
-		if !slices.ContainsFunc(s.Container.Mounts, d.Volume(volume).IsMountedBy) || !pins.isPinned(s) {
+		mountsVolume := d.Volume(volume) != nil && slices.ContainsFunc(s.Container.Mounts, d.Volume(volume).IsMountedBy)
+		isUser := mountsVolume || s.Name == service
+		if !isUser || !pins.isPinned(s) {
 			continue
 		}
 		if err := pins.unpin(s); err != nil {

@@ -49,3 +49,32 @@ func TestLostHostPaths(t *testing.T) {
 		t.Errorf("the changes are %+v", changes)
 	}
 }
+
+func TestVolumesWithoutBackupLeaveTheLostNode(t *testing.T) {
+	st := &status.Status{
+		Nodes: []status.Node{{Name: "n1"}}, Deployments: []status.Deployment{{Name: "shop"}},
+		Volumes: []status.Volume{
+			{Deployment: "shop", Name: "cache", Engine: "jaco_shop_cache", Node: "n2"},
+			{Deployment: "shop", Service: "search", Path: "/index", Engine: "0123", Node: "n2"},
+		},
+	}
+	const pin = "    deploy: {placement: {constraints: [node.hostname == n2]}}\n"
+	files := []dryrun.File{{Path: "deployments/shop/compose.yaml", Mode: dryrun.Plain, Data: []byte("services:\n" +
+		"  cache:\n    image: cache:1\n    volumes: [cache:/data]\n" +
+		"  search:\n    image: search:1\n    volumes: [/index]\n" + pin +
+		"volumes:\n  cache: {x-jaco-node: n2}\n")}}
+	drafts, err := worktree.Drafts(files, nil)
+	check(t, err)
+	lost := findLostVolumes(st)
+	changes := editLostVolumes(st, &worktree.Tree{Files: files}, drafts, lost)
+	if len(changes) != 1 || strings.Contains(string(changes[0].Data), "n2") {
+		t.Errorf("the changes are %+v, and the volumes %+v", changes, lost)
+	}
+	var out strings.Builder
+	_ = printLostVolumes(&out, ".", lost, changes, &worktree.Result{}) // the volumes are left out
+	for _, want := range []string{"Give-Up: n2/jaco_shop_cache", "unpins search", "jaco audit review . --sign"} {
+		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+			t.Errorf("the output lacks %q:\n%s", want, &out)
+		}
+	}
+}

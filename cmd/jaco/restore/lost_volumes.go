@@ -25,6 +25,7 @@ type lostVolume struct {
 	backup     time.Time
 	note       string
 	steps      string   // status.Backup.RestoreSteps of a host path
+	service    string   // of an unnamed volume
 	giveUps    []string // the trailers that discard the copies of a volume without backups
 	problem    string   // why the volume is left out, or ""
 }
@@ -99,9 +100,10 @@ func missingVolumes(st *status.Status, deployment string) map[string][]*status.V
 // withoutBackup describes a lost volume that has no backups, given its name and its copies.
 func withoutBackup(st *status.Status, d *status.Deployment, name string, copies []*status.Volume) lostVolume {
 	last := copies[len(copies)-1]
-	v := lostVolume{label: d.DisplayName() + "/" + name, deployment: d,
+	v := lostVolume{label: d.DisplayName() + "/" + name, deployment: d, edit: composeedit.Volume{Name: last.Name},
 		problem: cluster.JoinReasons("the volume has no x-jaco-backup", last.Reason)}
 	if last.Name == "" {
+		v.service = last.Service
 		v.label = fmt.Sprintf("%s/%s.%d:%s", d.DisplayName(), last.Service, last.Slot, last.Path)
 		v.problem = "the volume has no name, and so no backup"
 	}
@@ -154,19 +156,24 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 	return v
 }
 
-// editLostVolumes returns the changes that restore the volumes, sorted by path. If a deployment's files
-// cannot be edited, it sets the problem of that deployment's volumes.
+// editLostVolumes returns the changes that restore the volumes, sorted by path. They also let the services of the
+// volumes without backups start on other nodes, once those volumes are given up. If a deployment's files cannot be
+// edited, it sets the problem of that deployment's volumes.
 func editLostVolumes(st *status.Status, tree *worktree.Tree, drafts map[string]fleet.Draft, volumes []lostVolume) []cli.FileChange {
 	folders := map[string]composeedit.Files{} // by path; environments share a folder
 	byDeployment := map[string][]*lostVolume{}
 	for i := range volumes {
-		if v := &volumes[i]; v.problem == "" {
+		if v := &volumes[i]; v.problem == "" || len(v.giveUps) > 0 {
 			byDeployment[v.deployment.Name] = append(byDeployment[v.deployment.Name], v)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byDeployment)) {
 		if err := editDeployment(st, tree, folders, drafts, byDeployment[name]); err != nil {
 			for _, v := range byDeployment[name] {
+				if len(v.giveUps) > 0 {
+					v.problem = cluster.JoinReasons(v.problem, err.Error())
+					continue
+				}
 				v.problem = fmt.Sprintf("%v\nFix this and run the command again, or set `x-jaco-restore: %s` manually.", err, v.edit.Value)
 				if v.steps != "" {
 					v.problem += " To do that, " + v.steps + "."
@@ -193,13 +200,18 @@ func editDeployment(st *status.Status, tree *worktree.Tree, folders map[string]c
 	files := folders[r.Prefix]
 	for _, v := range volumes {
 		var unpinned []string
-		if files, unpinned, err = r.Unpin(files, v.edit.Name, goneNodes(st)); err != nil {
+		if files, unpinned, err = r.Unpin(files, v.edit.Name, v.service, goneNodes(st)); err != nil {
 			return err
 		}
 		if len(unpinned) > 0 {
 			v.note = cluster.JoinReasons(v.note, "unpins "+cluster.ListNames(unpinned))
 		}
-		r.Volumes = append(r.Volumes, v.edit)
+		if declared, err := r.Declared(files, v.edit.Name); err == nil && len(v.giveUps) > 0 {
+			v.edit.Remove = composeedit.GoneNodeSettings(declared, goneNodes(st))
+		}
+		if v.edit.Value != "" || len(v.edit.Remove) > 0 {
+			r.Volumes = append(r.Volumes, v.edit)
+		}
 	}
 	edited, err := r.Apply(files)
 	maps.Copy(folders[r.Prefix], edited)

@@ -174,7 +174,7 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 // edit returns the deployment's edited folder, and a line for each setting that it has removed.
 func (r *volumeRestore) edit(edit *composeedit.Restore, folder composeedit.Files) (_ composeedit.Files, notes []string, err error) {
 	name := r.backups.Volume
-	folder, unpinned, err := edit.Unpin(folder, name, goneNodes(r.status))
+	folder, unpinned, err := edit.Unpin(folder, name, "", goneNodes(r.status))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -40,7 +40,7 @@ volume and its services to a lost node. With environments, it edits only the
 environment's files.
 
 For lost volumes without a backup, including unnamed volumes, it prints a commit
-that gives them up.
+that gives them up. It unties them from the lost nodes too.
 
 The exit code is 1 if a lost volume is left out. The edits for the other volumes
 are still written.`,
@@ -195,7 +195,8 @@ func printLostVolumes(out io.Writer, dir string, volumes []lostVolume, changes [
 		v := &volumes[i]
 		if v.problem != "" {
 			left++
-			t.Add(terminal.TextCell(v.label), terminal.Cell{Text: "left out", Colour: terminal.Red}, t.Reason(v.label, v.problem))
+			t.Add(terminal.TextCell(v.label), terminal.Cell{Text: "left out", Colour: terminal.Red},
+				t.Reason(v.label, cluster.JoinReasons(v.problem, v.note)))
 		} else {
 			t.Add(terminal.TextCell(v.label), terminal.TextCell(v.backup.UTC().Format(time.DateTime)), t.Reason(v.label, v.note))
 		}
@@ -214,7 +215,10 @@ func printLostVolumes(out io.Writer, dir string, volumes []lostVolume, changes [
 	}
 	printGiveUp(out, volumes) // first, because the review waits for those services too
 	if left < len(volumes) {
-		fmt.Fprintf(out, "\nWrites after these backups will not be restored.\nTo review, sign and push the edits, run: %s\n",
+		fmt.Fprint(out, "\nWrites after these backups will not be restored.")
+	}
+	if left < len(volumes) || len(changes) > 0 {
+		fmt.Fprintf(out, "\nTo review, sign and push the edits, run: %s\n",
 			worktree.SignCommand(dir, "Restore the lost volumes"))
 	}
 	if left > 0 {
