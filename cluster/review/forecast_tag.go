@@ -37,13 +37,15 @@ func (f *Forecast) OutcomeWith(unit, name string, tag signing.PlannedTag) Outcom
 		o.Have = slices.Compact(slices.Sorted(slices.Values(append(without.Have, who.Signer))))
 		o.Have = slices.DeleteFunc(o.Have, func(signer string) bool { return signer == "" })
 	}
+	at := slices.IndexFunc(o.Ignored, func(ignored IgnoredTag) bool { return ignored.Tag == tag.Name })
+	lacksRight := at >= 0 && o.Ignored[at].Reason == signing.IgnoredSigner
 	switch {
-	case counts:
+	case counts && !lacksRight: // without the right, the tag would only admit an unsigned commit
 	case !accepted:
 		o.Doubt = cmp.Or(o.Doubt, "the tag may count if a signer merges the pull request in another way")
 	default:
 		var why signing.Ignored
-		if at := slices.IndexFunc(o.Ignored, func(ignored IgnoredTag) bool { return ignored.Tag == tag.Name }); at >= 0 {
+		if at >= 0 {
 			why = o.Ignored[at].Reason
 			o.Ignored = slices.Delete(o.Ignored, at, at+1)
 		}

@@ -228,6 +228,8 @@ type Action struct {
 	Command string `json:"command,omitempty"`
 	Need    int    `json:"need,omitempty"`    // the required number of signers
 	Approve string `json:"approve,omitempty"` // the shell command that adds an approval, if one is missing
+	// Eligible is set with Approve. It lists the signers who may approve the command.
+	Eligible []string `json:"eligible,omitempty"`
 	// Review is set with Approve. It is the command that shows the request, and adds the approval after a confirmation.
 	Review    string   `json:"review,omitempty"`
 	Approvals []string `json:"approvals,omitempty"` // the names of the tags that approve the command

@@ -178,11 +178,14 @@ func (b *inbox) reviewCommands(ctx context.Context, client *rpc.Client, r *clust
 		if slices.Contains(starting, c.unit) {
 			continue
 		}
-		if slices.Contains(c.signers, s.signerName()) {
-			fmt.Fprintln(
-				s.out,
-				review.Printable("You have signed the command in "+c.deployment+"/"+c.service+". It waits for another signer."),
-			)
+		subject := review.Printable("command in " + c.deployment + "/" + c.service)
+		signer := s.signerName()
+		if slices.Contains(c.signers, signer) {
+			fmt.Fprintf(s.out, "You have signed the %s. It waits for another signer.\n", subject)
+			continue
+		}
+		if isKnown := signer != "" && len(c.eligible) > 0; isKnown && !slices.Contains(c.eligible, signer) {
+			fmt.Fprintf(s.out, "The %s waits for another signer. You may not approve it.\n", subject)
 			continue
 		}
 		pushed, err := s.presentRequest(ctx, client, &c.approval)

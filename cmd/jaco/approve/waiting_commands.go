@@ -15,7 +15,8 @@ import (
 type waitingCommand struct {
 	unit       string
 	signers    []string
-	deployment string // as the request's tag names it
+	eligible   []string // nil if the node does not report them
+	deployment string   // as the request's tag names it
 	service    string
 	command    signing.Command
 	approval   preparedRequest
@@ -40,7 +41,8 @@ func waitingCommands(st *status.Status, unit string) (all []waitingCommand) {
 			p.notes = append(p.notes, "The tag "+a.Tag+" requests it, and "+a.Reason+".")
 			p.tag.name = fmt.Sprint(a.Tag, signing.ApprovalSeparator, tagNumber())
 			all = append(all, waitingCommand{
-				unit: st.Deployments[i].Name, signers: a.Signers, deployment: parts[1], service: parts[2], command: command, approval: p,
+				unit: st.Deployments[i].Name, signers: a.Signers, eligible: a.Eligible,
+				deployment: parts[1], service: parts[2], command: command, approval: p,
 			})
 		}
 	}

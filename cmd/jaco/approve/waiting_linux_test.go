@@ -23,6 +23,7 @@ func TestOneListHasChangesReleasesAndCommands(t *testing.T) {
 	command := status.Action{
 		Tag: tag, Action: signing.ActionExec, Service: "web", State: status.TagPending, Signers: []string{"alice"},
 		Command: "seed", Timeout: 90, Revision: m.Tip(), Approve: "git tag -s …", Review: "jaco audit review --sign",
+		Eligible: []string{"alice", "bob", "carol"},
 	}
 	m.Node.Adjust = func(d *status.Deployment) {
 		if d.Environment == "staging" {
@@ -32,6 +33,8 @@ func TestOneListHasChangesReleasesAndCommands(t *testing.T) {
 
 	out := m.Type("audit review --sign")
 	wantParts(t, out, "You have signed the change of blog", "You have signed the command", "![y/N]", "!error")
+
+	wantParts(t, m.As("erin").Type("audit review --sign"), "You may not approve it", "![y/N]")
 
 	var questions []string
 	person := clitest.Person{Confirm: func(question string) string {
@@ -71,4 +74,21 @@ func TestPipedNameApprovesOnlyTheFirstEnvironmentsChange(t *testing.T) {
 
 	wantParts(t, m.As("carol").Run("y\n", "audit review shop --sign"), "!Pushed", "!error")
 	wantParts(t, m.Run("", "audit review shop --sign --yes"), "X=1", "Pushed")
+}
+
+func TestStagingSignerCannotApproveProduction(t *testing.T) {
+	for name, commit := range map[string]string{
+		"signed":   "git commit -q -am Change",
+		"unsigned": "git commit -q --no-gpg-sign -am Change",
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newEditingTeam(t, "rules:\n  - {paths: ['deployments/**']}\n"+
+				"  - {paths: ['deployments/**'], environments: [prod], approvals: 2, signers: [alice, bob, carol]}\n",
+				"prod", "staging")
+			m.As("alice").Sh(editA + " && " + commit)
+			m.Push()
+			out := m.As("erin").Run("y\n", "audit review shop@prod --sign")
+			wantParts(t, out, "you (erin) cannot give an approval", "!A: a1", "!Pushed")
+		})
+	}
 }
