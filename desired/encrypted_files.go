@@ -32,7 +32,8 @@ func (c *compilation) readEncrypted(name string, at place, rep *report) (Encrypt
 	if !known {
 		var err error
 		if data, err = readFile(c.fsys, name); err != nil {
-			problem, missing := readError(err), path.Join(c.prefix, name)
+			problem := readError(err)
+			missing := path.Join(c.prefix, name)
 			if errors.Is(err, fs.ErrNotExist) && c.environmentName != "" {
 				missing = path.Join(c.prefix, EnvironmentPath(c.environmentName, name))
 				problem += "; create " + sanitize(missing) + " with `jaco bootstrap secret`"

@@ -48,7 +48,8 @@ type Options struct {
 	// NoCheckTargets refuses host and scheme in x-jaco-healthcheck, which the releases up to log format 17 do not accept.
 	// Gate ignores this field.
 	NoCheckTargets bool
-	// IgnoreReaders makes the spec hashes and Diff independent of the readers of secrets. KeptDigests applies only with it.
+	// IgnoreReaders makes the spec hashes and Diff independent of the readers of secrets. KeptDigests applies only with
+	// it.
 	IgnoreReaders bool
 	KeptDigests   KeptDigests
 	// ExactMountTargets refuses an override that spells a mount's target differently, such as /data for /data/, as the

@@ -131,7 +131,8 @@ func (c *compilation) noteEnvFile(file string, values map[string]string) {
 
 // warnOfPlaintext warns of variables in a plain file that look like secrets. It links a section of the manual.
 func (c *compilation) warnOfPlaintext(file string, names []string, section string) {
-	c.fileReport(file).warnf(0, "", "may hold secrets in plaintext (%s); move them to an encrypted file (docs/deploy/secrets.md#%s)",
+	c.fileReport(file).warnf(0, "",
+		"may hold secrets in plaintext (%s); move them to an encrypted file (docs/deploy/secrets.md#%s)",
 		truncate(strings.Join(names, ", "), 2*maxQuoted), section)
 }
 

@@ -101,7 +101,9 @@ func (c imageSwitch) usedEntryNote(target string) string {
 // are none.
 func (c imageSwitch) volumeProblem(declared liveness.ImageVolumes) string {
 	unmounted := slices.DeleteFunc(slices.Clone(declared.New), func(target string) bool {
-		isMounted := slices.ContainsFunc(c.to.Container.Mounts, func(m desired.Mount) bool { return m.Target == target })
+		isMounted := slices.ContainsFunc(c.to.Container.Mounts, func(m desired.Mount) bool {
+			return m.Target == target
+		})
 		return isMounted || slices.Contains(declared.Old, target)
 	})
 	var stranded []verified.DataMount

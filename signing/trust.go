@@ -205,7 +205,8 @@ func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, e
 	key, forgeFormat, err := t.keyring.verify(payload, signature, now)
 	if errors.Is(err, ErrUnsigned) {
 		if c, err := gitobject.DecodeExtendedCommit(payload); err == nil && c.UnknownHeader != "" {
-			return Approval{}, refuse(ReasonUnsigned, "the commit counts as unsigned, because it has the unknown header %q", c.UnknownHeader)
+			return Approval{}, refuse(ReasonUnsigned,
+				"the commit counts as unsigned, because it has the unknown header %q", c.UnknownHeader)
 		}
 	}
 	if errors.Is(err, ErrUnsigned) && t.hasForge() && isMerge(payload) {

@@ -129,7 +129,8 @@ func reviewedStatus(view *verified.View, p signing.Pending) status.Pending {
 // approvalReason returns the reason shown for a deployment that is waiting for approval. It names
 // the change and the missing approvals, followed by the approval command on its own line.
 func approvalReason(p status.Pending) string {
-	return strings.TrimSpace(fmt.Sprintf("commit %.12s is waiting for approval: %s\n%s", p.Revision, p.Reason, p.NamedStep()))
+	return strings.TrimSpace(fmt.Sprintf("commit %.12s is waiting for approval: %s\n%s", p.Revision, p.Reason,
+		p.NamedStep()))
 }
 
 // NewWithdrawal returns the offer for a result of signing.BlockingPromotions, or nil if that is empty.

@@ -202,7 +202,8 @@ var ErrNewerFormat = errors.New("the audit log was not verified, because it need
 
 func (v *bundleVerifier) readMeta(body []byte) error {
 	if format := cluster.MetaFormat(body); format > cluster.FormatNewest {
-		return fmt.Errorf("%w: it has log format %d, and this version reads formats up to %d", ErrNewerFormat, format, cluster.FormatNewest)
+		return fmt.Errorf("%w: it has log format %d, and this version reads formats up to %d", ErrNewerFormat, format,
+			cluster.FormatNewest)
 	}
 	meta, err := cluster.DecodeMeta(body)
 	if err != nil {

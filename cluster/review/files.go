@@ -24,8 +24,8 @@ type File struct {
 	Diff string `json:"diff"`
 	// ShortDiff is Diff with placeholders for ciphertext. It is set only for an encrypted file.
 	ShortDiff string `json:"-"`
-	// Summary names the changed values and readers of an encrypted file. It is set only if nothing else differs, and can
-	// then replace the diff.
+	// Summary names the changed values and readers of an encrypted file. It is set only if nothing else differs, and
+	// can then replace the diff.
 	Summary string `json:"-"`
 }
 

@@ -22,7 +22,8 @@ func summarizeSecret(name string, oldData, newData []byte, trust *signing.Trust)
 	if len(oldData) > 0 && len(newData) > 0 {
 		hasOnlyNewMAC := values == "" && !bytes.Equal(before.ValuesDigest(), after.ValuesDigest())
 		isReordered := !slices.Equal(commonKeys(before, after), commonKeys(after, before))
-		if hasOnlyNewMAC || isReordered || replacesEntry(before, after) || before.Version() != after.Version() {
+		hasOtherEnvelope := replacesEntry(before, after) || before.Version() != after.Version()
+		if hasOnlyNewMAC || isReordered || hasOtherEnvelope {
 			return ""
 		}
 	}
@@ -43,7 +44,8 @@ func summarizeSecret(name string, oldData, newData []byte, trust *signing.Trust)
 // replacesEntry reports whether a reader has another encrypted data key, although a value still uses the old data key.
 // That reader may no longer be able to decrypt the file.
 func replacesEntry(before, after *sops.File) bool {
-	was, now := before.Ciphertexts(), after.Ciphertexts()
+	was := before.Ciphertexts()
+	now := after.Ciphertexts()
 	keepsDataKey := slices.ContainsFunc(after.Keys(), func(key string) bool { return was[key] == now[key] })
 	return keepsDataKey && slices.ContainsFunc(after.WrappedKeys(), func(entry sops.WrappedKey) bool {
 		return slices.ContainsFunc(before.WrappedKeys(), func(old sops.WrappedKey) bool {

@@ -54,7 +54,8 @@ func changesOnlyReaders(src signing.Source, name string, from, to signing.Unit) 
 		return false
 	}
 	before, err := claimcheck.Compile(signing.NewTreeFS(src, from.Tree), name, from, options)
-	return err == nil && !slices.Equal(before.EncryptedFiles(), after.EncryptedFiles()) && len(desired.Diff(before, after)) == 0
+	return err == nil && !slices.Equal(before.EncryptedFiles(), after.EncryptedFiles()) &&
+		len(desired.Diff(before, after)) == 0
 }
 
 // parseEncrypted returns nil unless the version exists and is a SOPS file.

@@ -29,8 +29,8 @@ type Deployment struct {
 	Signers  []string `json:"signers"` // of Target
 	// RevisionSigners is set if Revision is not Target, and the node still has that revision.
 	RevisionSigners []string `json:"revision_signers,omitempty"`
-	// Subject and RevisionAt describe Revision, or Target if no revision has converged. Subject is the first line of the
-	// commit message. RevisionAt is the date of the commit, or of its approval if that came later.
+	// Subject and RevisionAt describe Revision, or Target if no revision has converged. Subject is the first line of
+	// the commit message. RevisionAt is the date of the commit, or of its approval if that came later.
 	Subject    string    `json:"subject,omitempty"`
 	RevisionAt time.Time `json:"revision_at,omitzero"`
 
@@ -62,7 +62,8 @@ type Deployment struct {
 	AwaitsPerson bool `json:"awaits_person,omitempty"`
 	// KeptServices lists the services that a rollback has left on a newer revision, to protect their data.
 	KeptServices []string `json:"kept_services,omitempty"`
-	// KeptDigests is desired.Deployment.KeptDigests of Target. A client needs it to compute the spec hashes of the replicas.
+	// KeptDigests is desired.Deployment.KeptDigests of Target. A client needs it to compute the spec hashes of the
+	// replicas.
 	KeptDigests string `json:"kept_digests,omitempty"`
 	// DataWaits lists the reasons why services cannot start on their data, with the remedies.
 	DataWaits []verified.Verdict `json:"data_waits,omitempty"`

@@ -9,7 +9,8 @@ import (
 // PullCommand updates a clone, and keeps its edits.
 const PullCommand = "git pull -q --rebase --autostash -S"
 
-// CleanPullCommand updates a clone, and first moves its edits to git's stash. A revert would overwrite them, or sign them too.
+// CleanPullCommand updates a clone, and first moves its edits to git's stash. A revert would overwrite them, or sign
+// them too.
 const CleanPullCommand = "git stash -u && git pull -q --rebase -S"
 
 // PushCommand rebases a new commit onto the remote branch, and pushes it.

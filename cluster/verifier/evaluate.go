@@ -201,7 +201,8 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		}
 		kept[name] = e.Units[name].nextKeptDigests(name, e.Rules, cache)
 		// A revision that was refused because of a conflict is checked again with every claim.
-		key, policy := unitKey(name, unit).keeping(e.Rules, kept[name]), e.policyDigest()
+		key := unitKey(name, unit).keeping(e.Rules, kept[name])
+		policy := e.policyDigest()
 		result := cache(key)
 		if result == nil || policy == "" || result.policy != policy {
 			var err error

@@ -102,8 +102,8 @@ func (p *prover) fromClaim(claim cluster.Claim, position signing.Position) (*Pro
 	return &Proof{proof.ProofAnchor, unit.Signers, trust.Version, claim.Number, unit.Promotion}, nil
 }
 
-// compilesUnderAnyRules tries each version of the rules that gives other spec hashes. A revision may have been activated
-// by a later claim than the claim that approved it, so the rules of that claim do not decide.
+// compilesUnderAnyRules tries each version of the rules that gives other spec hashes. A revision may have been
+// activated by a later claim than the claim that approved it, so the rules of that claim do not decide.
 func (p *prover) compilesUnderAnyRules(key contentKey) (bool, error) {
 	for _, rules := range []signing.Rules{signing.RulesRelease8, signing.RulesChanges, signing.RulesWholeFile} {
 		if matches, err := p.compilesToSpec(key.keeping(rules, p.kept)); matches || err != nil {

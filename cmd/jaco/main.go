@@ -53,7 +53,8 @@ func run(ctx context.Context, args []string) int {
 	}
 	if notLocal, ok := errors.AsType[*cli.NotLocalError](err); ok {
 		cmd, _, _ := root.Find(args) // it has just run
-		fmt.Fprintf(root.ErrOrStderr(), "To act on a node, run:\n  %s\n", notLocal.SSHCommand(args, cmd.Name() == "token"))
+		fmt.Fprintf(root.ErrOrStderr(), "To act on a node, run:\n  %s\n",
+			notLocal.SSHCommand(args, cmd.Name() == "token"))
 	}
 	if errors.Is(err, cluster.ErrTokenRevoked) {
 		return cli.ExitRevoked

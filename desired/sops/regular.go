@@ -33,7 +33,8 @@ func ParseRegular(name string, data []byte) *File {
 	}
 	seen := map[string]bool{}
 	for _, key := range f.meta.age {
-		if seen[key.Recipient] || !regularRecipient.MatchString(key.Recipient) || !regularDataKey.MatchString(key.Armored) {
+		isRegular := regularRecipient.MatchString(key.Recipient) && regularDataKey.MatchString(key.Armored)
+		if seen[key.Recipient] || !isRegular {
 			return nil
 		}
 		seen[key.Recipient] = true

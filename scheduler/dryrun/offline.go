@@ -50,7 +50,8 @@ func ComputeOffline(ctx context.Context, in Input) (*Plan, error) {
 	return mergePlans(plans), nil
 }
 
-// explainAssumedCluster warns if a preview was refused in an environment for which the plan has assumed a separate cluster.
+// explainAssumedCluster warns if a preview was refused in an environment for which the plan has assumed a separate
+// cluster.
 func explainAssumedCluster(plan *Plan, trust *signing.Trust, environments []string) {
 	refusesPreview := slices.ContainsFunc(plan.Refused, func(r Refusal) bool { return r.Field == "preview" })
 	if !refusesPreview || len(environments) != 1 || environments[0] == trust.Environments[0] {

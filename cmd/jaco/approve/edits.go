@@ -34,7 +34,8 @@ var (
 // EditSigner returns the implementation of --sign for the commands that edit a clone.
 func EditSigner(global *cli.Flags, follow Follower) worktree.Signer {
 	return func(cmd *cobra.Command, request worktree.SignRequest) error {
-		flags := reviewFlags{name: editsArgument, repo: request.Dir, message: request.Message, sign: true, yes: request.Yes}
+		flags := reviewFlags{name: editsArgument, repo: request.Dir, message: request.Message, sign: true,
+			yes: request.Yes}
 		return runReview(cmd, global, follow, &flags)
 	}
 }
@@ -46,7 +47,8 @@ func (t editsTask) review(ctx context.Context, s *reviewSession) (err error) {
 	if s.repo.Dir, err = s.repo.Output(ctx, "rev-parse", "--show-toplevel"); err != nil {
 		return err
 	}
-	s.key, s.repeatAnswer = s.repo.ConfiguredKey(ctx), s.unattended
+	s.key = s.repo.ConfiguredKey(ctx)
+	s.repeatAnswer = s.unattended
 	e := &editsReview{session: s, workspace: workspace{repo: s.repo}, message: t.message}
 	if err := e.refresh(ctx); err != nil {
 		return err
@@ -63,7 +65,8 @@ func (t editsTask) review(ctx context.Context, s *reviewSession) (err error) {
 		hasOthers = true
 	}
 	if !hasPolicy && !hasOthers {
-		_, err := fmt.Fprintf(s.out, "Nothing to sign: this clone has no edit that %s lacks.\n", e.workspace.branch.Name)
+		_, err := fmt.Fprintf(s.out, "Nothing to sign: this clone has no edit that %s lacks.\n",
+			e.workspace.branch.Name)
 		return err
 	}
 	if hasPolicy {
@@ -87,7 +90,7 @@ func (t editsTask) review(ctx context.Context, s *reviewSession) (err error) {
 type editsReview struct {
 	session   *reviewSession
 	workspace workspace
-	message   string // of the commits; "" selects a default
+	message   string // the commit message; "" selects a default
 
 	// Both are nil if no node is reachable.
 	node   *rpc.Position
@@ -182,7 +185,8 @@ func (e *editsReview) reviewOthers(ctx context.Context) error {
 	})
 }
 
-// askForSecrets asks for the values that the edited deployments lack, or that a removed reader knows.
+// askForSecrets prompts for the missing secrets of the edited deployments, and for the values that a removed reader
+// could decrypt.
 func (e *editsReview) askForSecrets(ctx context.Context) error {
 	s := e.session
 	if !s.sign || e.node == nil {

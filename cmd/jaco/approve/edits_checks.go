@@ -78,7 +78,8 @@ func newSecrets(d *editsDraft) (files []encryptedFile, err error) {
 	for _, edit := range d.commit.Edits {
 		_, isEncrypted := sops.FormatOf(edit.Path)
 		isMoved := slices.ContainsFunc(d.replaced, func(old localgit.Edit) bool { return old.Blob == edit.Blob })
-		if !isEncrypted || path.Base(edit.Path) == readers.ConfigFile || edit.Blob.IsZero() || isMoved {
+		isSecret := isEncrypted && path.Base(edit.Path) != readers.ConfigFile
+		if !isSecret || edit.Blob.IsZero() || isMoved {
 			continue
 		}
 		data, err := signing.ReadObject(repo, edit.Blob, signing.BlobObject)

@@ -30,7 +30,8 @@ type editsDraft struct {
 
 // draft returns the review of a snapshot.
 func (e *editsReview) draft(ctx context.Context, edits cloneEdits) (d *editsDraft, err error) {
-	repo, base := e.workspace.repo, e.workspace.branch
+	repo := e.workspace.repo
+	base := e.workspace.branch
 	d = &editsDraft{
 		local:  edits.local,
 		commit: localgit.Commit{Parent: base.Commit, Edits: edits.onBranch, Message: "Draft"},
@@ -172,7 +173,8 @@ func (e *editsReview) showWholeNewEnvironments(d *editsDraft) error {
 		all.Commits = nil
 		d.group.sections[tag.section] = reviewSection{Review: all, kind: "All files of", commits: ", which is new"}
 		whole := approvalTag(c, tag.scope, "")
-		whole.section, whole.isNeeded = tag.section, true
+		whole.section = tag.section
+		whole.isNeeded = true
 		*tag = whole
 	}
 	return nil

@@ -20,7 +20,7 @@ import (
 // editsPusher signs and pushes a draft that the user has confirmed, and then updates the clone.
 type editsPusher struct {
 	workspace *workspace
-	node      *rpc.Position // nil unless a node answers
+	node      *rpc.Position // nil if no node is reachable
 	draft     *editsDraft
 	key       string // the key whose outcome was shown, or ""
 	out       io.Writer
@@ -28,7 +28,8 @@ type editsPusher struct {
 
 // push reports whether the commit has reached the deployed branch. Otherwise it is on a branch for a pull request.
 func (p *editsPusher) push(ctx context.Context) (isOnBranch bool, err error) {
-	w, commit := p.workspace, p.draft.commit
+	w := p.workspace
+	commit := p.draft.commit
 	for attempt := 1; ; attempt++ {
 		id, err := p.sign(ctx, commit)
 		if err != nil {
@@ -77,7 +78,8 @@ func (p *editsPusher) approveNewEnvironments(ctx context.Context, id signing.Has
 	var tags []reviewTag
 	for _, tag := range p.draft.group.tags {
 		if tag.isNeeded && !tag.outcome.cannotCount() {
-			tag.commit, tag.name = id, approvalTagName(tag.scope, id, "")
+			tag.commit = id
+			tag.name = approvalTagName(tag.scope, id, "")
 			tags = append(tags, tag)
 		}
 	}
@@ -92,7 +94,8 @@ func (p *editsPusher) approveNewEnvironments(ctx context.Context, id signing.Has
 
 // checkOnlyImagesChanged returns an error unless the commits since the review only set image tags in unedited files.
 func (p *editsPusher) checkOnlyImagesChanged(ctx context.Context) error {
-	w, shown := p.workspace, p.draft.commit
+	w := p.workspace
+	shown := p.draft.commit
 	changes, err := localgit.Diff(ctx, w.repo.Dir, shown.Parent, w.branch.Commit)
 	if err != nil {
 		return err
@@ -114,7 +117,8 @@ func (p *editsPusher) checkOnlyImagesChanged(ctx context.Context) error {
 // pushOwnBranch pushes the commit to a new branch, after the git host has refused the deployed branch. The edits
 // leave the working tree, so that the next change does not include them.
 func (p *editsPusher) pushOwnBranch(ctx context.Context, commit localgit.Commit, id signing.Hash, refusal error) error {
-	w, branch := p.workspace, "jaco/"+id.Short()
+	w := p.workspace
+	branch := "jaco/" + id.Short()
 	if pushToBranch(ctx, w.repo, id, branch) != nil {
 		return refusal
 	}
@@ -141,7 +145,8 @@ func (p *editsPusher) propose(ctx context.Context, id signing.Hash, branch strin
 	var tags []reviewTag
 	needsLaterReview := false
 	for _, tag := range p.draft.group.tags {
-		tag.commit, tag.name = id, approvalTagName(tag.scope, id, "")
+		tag.commit = id
+		tag.name = approvalTagName(tag.scope, id, "")
 		without := predictTag(forecaster, tag, "").outcomes[0]
 		switch tag.outcome = predictTag(forecaster, tag, p.key); {
 		case !tag.outcome.cannotCount():

@@ -86,7 +86,8 @@ func (w *workspace) edits(ctx context.Context, tops []string) (e cloneEdits, err
 	}
 	merged, conflicts, err := localgit.MergeTree(ctx, dir, w.branch.Commit, draft)
 	if err != nil || conflicts {
-		return e, cli.WithHint(fmt.Errorf("git cannot merge your edits with the newer commits of %s", w.branch.Revision),
+		return e, cli.WithHint(fmt.Errorf("git cannot merge your edits with the newer commits of %s",
+			w.branch.Revision),
 			encryptedConflictHint+"\nYour edits are unchanged. To resolve the conflict in this clone, run: "+status.PullCommand)
 	}
 	e.onBranch, err = localgit.Diff(ctx, dir, w.branch.Commit, merged)
@@ -100,7 +101,8 @@ func (w *workspace) head(ctx context.Context) (signing.Hash, error) {
 	if err != nil {
 		return head, err
 	}
-	if unmerged, _ := w.repo.Output(ctx, "ls-files", "--unmerged"); unmerged != "" { // other commands report a broken clone
+	// Other commands report a broken clone.
+	if unmerged, _ := w.repo.Output(ctx, "ls-files", "--unmerged"); unmerged != "" {
 		return head, cli.WithHint(errors.New("this clone has an unresolved conflict"),
 			"`git status` lists the files. Edit them, and mark them as resolved with `git add`.\n"+encryptedConflictHint)
 	}

@@ -58,7 +58,8 @@ func (r *clusterReviewer) isBuildOfBot(scope string, c review.Commit) bool {
 	folder, environment := signing.SplitQualifiedName(scope)
 	file := signing.ImagesPath(scope)
 	commit, err := signing.ReadCommit(r.repo, c.ID)
-	if !isBot || err != nil || len(commit.Parents) != 1 || !r.trust.In(environment).MayApprove(file, c.Signer) {
+	maySetImages := isBot && r.trust.In(environment).MayApprove(file, c.Signer)
+	if !maySetImages || err != nil || len(commit.Parents) != 1 {
 		return false
 	}
 	pinned := r.status.Cluster.Environments

@@ -137,7 +137,9 @@ func signGroup(ctx context.Context, b *branchForecaster, tags []reviewTag, key s
 	for some := range slices.Chunk(tags, size) {
 		lists = append(lists, listTag(some))
 	}
-	ids, err := pushTags(ctx, b.repo, lists, func(ids []signing.Hash) error { return checkSigned(out, b, tags, lists[0], ids[0], key) })
+	ids, err := pushTags(ctx, b.repo, lists, func(ids []signing.Hash) error {
+		return checkSigned(out, b, tags, lists[0], ids[0], key)
+	})
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,10 @@ import (
 )
 
 // reportSuperseded checks the branch after approval tags were pushed, and returns the tags that can still start
-// something. A node runs only the newest content, so a change that arrived during the review holds back the reviewed change.
-func reportSuperseded(ctx context.Context, client *rpc.Client, r *clusterReviewer, pushed []reviewTag, out io.Writer) (current []reviewTag) {
+// something. A node runs only the newest content, so a change that arrived during the review holds back the reviewed
+// change.
+func reportSuperseded(ctx context.Context, client *rpc.Client, r *clusterReviewer, pushed []reviewTag,
+	out io.Writer) (current []reviewTag) {
 	cli.AwaitHead(ctx, client)
 	st, err := client.Status(ctx)
 	if err != nil {

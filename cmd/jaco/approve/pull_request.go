@@ -289,7 +289,8 @@ func (t pullRequestTask) fetchHead(ctx context.Context, s *reviewSession) {
 	_, missing := localgit.ResolveCommit(ctx, s.repo.Dir, t.head)
 	if isRemote && (missing != nil || !s.unattended) {
 		// The argument may also be an expression, such as origin/fix~1.
-		_, _ = s.repo.Output(ctx, "fetch", "--quiet", "--no-tags", "origin", "+refs/heads/"+branch+":refs/remotes/origin/"+branch)
+		_, _ = s.repo.Output(ctx, "fetch", "--quiet", "--no-tags", "origin",
+			"+refs/heads/"+branch+":refs/remotes/origin/"+branch)
 	}
 }
 

@@ -119,7 +119,8 @@ func (r *releaser) draft(ctx context.Context) (*releaseDraft, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &releaseDraft{commit: localgit.Commit{Parent: base.Commit, Edits: []localgit.Edit{edit}, Message: release.Message}, images: release.Text}
+	d := &releaseDraft{commit: localgit.Commit{Parent: base.Commit, Edits: []localgit.Edit{edit},
+		Message: release.Message}, images: release.Text}
 	head, err := d.commit.Draft(ctx, r.repo.Dir)
 	if err != nil {
 		return nil, err
@@ -241,7 +242,8 @@ func (r *releaser) checkSigner(d *releaseDraft, key string) error {
 		return cli.WithHint(fmt.Errorf("trust.yaml does not accept your key: %w", err), unknownKeyHint)
 	}
 	if eligible := r.eligibleSigners(d); !slices.Contains(eligible, signer.Signer) {
-		return fmt.Errorf("you (%s) may not approve the images of %s; ask %s", signer.Signer, r.name(), signing.AwaitedSigners(1, eligible))
+		return fmt.Errorf("you (%s) may not approve the images of %s; ask %s", signer.Signer, r.name(),
+			signing.AwaitedSigners(1, eligible))
 	}
 	return nil
 }

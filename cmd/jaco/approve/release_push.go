@@ -124,7 +124,8 @@ func (r *releaser) reportPush(d *releaseDraft, commit signing.Hash, o review.Out
 		return
 	}
 	if r.isFollowed {
-		r.released = []reviewTag{{scope: r.name(), outcome: tagOutcome{outcomes: []review.Outcome{o}}, staysRolledBack: d.group.tags[0].staysRolledBack}}
+		r.released = []reviewTag{{scope: r.name(), outcome: tagOutcome{outcomes: []review.Outcome{o}},
+			staysRolledBack: d.group.tags[0].staysRolledBack}}
 		return
 	}
 	fmt.Fprintf(r.out, "To follow the result, run: jaco status %s --wait --revision %s\n", r.name(), commit.Short())

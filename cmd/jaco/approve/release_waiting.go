@@ -17,7 +17,9 @@ import (
 
 // selectedReleases returns the selected releases that the cluster reports.
 func (r *clusterReviewer) selectedReleases() []status.ProposedRelease {
-	return slices.DeleteFunc(slices.Clone(r.status.Sync.Releases), func(p status.ProposedRelease) bool { return !r.selects(p.Deployment) })
+	return slices.DeleteFunc(slices.Clone(r.status.Sync.Releases), func(p status.ProposedRelease) bool {
+		return !r.selects(p.Deployment)
+	})
 }
 
 // waitingReleases returns a line for each selected release. It has the command that approves the release, if the

@@ -241,10 +241,11 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 	return pushed, nil
 }
 
-// showApprovals prints a group with the predicted effect of its approval tags, and returns the tags that may count. With
-// --sign, it omits the diff if none can.
+// showApprovals prints a group with the predicted effect of its approval tags, and returns the tags that may count.
+// With --sign, it omits the diff if none can.
 func (s *reviewSession) showApprovals(g reviewGroup) []reviewTag {
-	tags, shown := g.tags, map[string]bool{}
+	tags := g.tags
+	shown := map[string]bool{}
 	for i := range tags {
 		tags[i].outcome = predictTag(s.branch, tags[i], s.key)
 		// Each tag on an unsigned commit releases the same changes.

@@ -35,7 +35,8 @@ func startedUnits(environments []string, signed []reviewTag) (units []string) {
 		unit, err := cli.DeploymentIn(environments, tag.scope)
 		isDeployment := err == nil && unit != signing.TrustUnit && unit != signing.ClusterUnit
 		isApproved := len(tag.outcome.outcomes) > 0 && tag.outcome.outcomes[0].State == review.Approved
-		if isDeployment && isApproved && !tag.staysRolledBack && !slices.Contains(units, unit) {
+		starts := isApproved && !tag.staysRolledBack
+		if isDeployment && starts && !slices.Contains(units, unit) {
 			units = append(units, unit)
 		}
 	}

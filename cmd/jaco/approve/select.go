@@ -247,7 +247,8 @@ func (r *clusterReviewer) change(ctx context.Context, p *status.Pending) (review
 		return reviewGroup{}, err
 	}
 	change.Dangers = append(change.Dangers, rollbacksElsewhere(r.status, p)...)
-	g := reviewGroup{unit: p.Deployment, sections: []reviewSection{{change, "Change of", commitRange(c), []string{p.Reason}}}}
+	g := reviewGroup{unit: p.Deployment,
+		sections: []reviewSection{{change, "Change of", commitRange(c), []string{p.Reason}}}}
 	tag := approvalTag(c, c.Scope, "")
 	tag.part = c.Scope
 	if d, err := cli.SelectTarget(r.status, cli.Target{Deployment: p.Deployment}); err == nil && p.Base != "" && d.Revision != "" && d.Revision != p.Base {

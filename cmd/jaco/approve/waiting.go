@@ -26,7 +26,7 @@ func (waitingTask) review(ctx context.Context, s *reviewSession) error {
 	return s.inCluster(ctx, false, s.reviewWaiting)
 }
 
-// reviewWaiting lists what waits, or signs for a script. A script approves only changes. It stops once a change is
+// reviewWaiting lists the waiting changes, or signs for a script. A script approves only changes. It stops once a change is
 // approved, because that makes the commands of its deployment obsolete.
 func (s *reviewSession) reviewWaiting(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
 	r.onlyFirstChange = s.sign && !s.yes
@@ -68,13 +68,10 @@ func waitingRequests(st *status.Status, unit string) (lines []string) {
 		d := &st.Deployments[i]
 		for _, action := range d.Actions {
 			isReviewable := action.Action == signing.ActionExec && action.Review != ""
-			if action.Approve != "" && !isReviewable && (unit == "" || unit == d.Name) {
-				lines = append(
-					lines,
-					terminal.Sanitize(
-						"The tag "+action.Tag+" waits for approval. To see how to approve it, run: jaco status "+d.DisplayName(),
-					),
-				)
+			isSelected := unit == "" || unit == d.Name
+			if action.Approve != "" && !isReviewable && isSelected {
+				lines = append(lines, terminal.Sanitize("The tag "+action.Tag+" waits for approval. "+
+					"To see how to approve it, run: jaco status "+d.DisplayName()))
 			}
 		}
 	}
@@ -126,7 +123,8 @@ func (b *inbox) reviewChanges(ctx context.Context, client *rpc.Client, r *cluste
 		return nil
 	}
 	pushed, err := s.present(ctx, groups)
-	b.wasOffered, b.wasSigned = true, len(pushed) > 0
+	b.wasOffered = true
+	b.wasSigned = len(pushed) > 0
 	if len(pushed) > 0 {
 		b.approved = reportSuperseded(ctx, client, r, pushed, s.out)
 	}
@@ -145,7 +143,8 @@ func (b *inbox) skipSigned(g reviewGroup) bool {
 		}
 	}
 	if len(g.tags) > 0 {
-		fmt.Fprintf(s.out, "You have signed the change of %s. It waits for %s.\n", scopesOf(g.tags), awaitedSigner(waiting))
+		fmt.Fprintf(s.out, "You have signed the change of %s. It waits for %s.\n", scopesOf(g.tags),
+			awaitedSigner(waiting))
 	}
 	return len(g.tags) > 0
 }
@@ -189,7 +188,8 @@ func (b *inbox) reviewCommands(ctx context.Context, client *rpc.Client, r *clust
 			continue
 		}
 		pushed, err := s.presentRequest(ctx, client, &c.approval)
-		b.wasOffered, b.wasSigned = true, b.wasSigned || pushed
+		b.wasOffered = true
+		b.wasSigned = b.wasSigned || pushed
 		if err != nil {
 			return err
 		}

@@ -73,8 +73,8 @@ func (c *waitingCommand) commandLine() string {
 	return line + " --sign"
 }
 
-// listCommands shows waiting commands that the command line has not named. Only a person at a terminal can approve them,
-// because a script that expects a change would otherwise run any command that a colleague has requested.
+// listCommands shows waiting commands that the command line has not named. Only a person at a terminal can approve
+// them, because a script that expects a change would otherwise run any command that a colleague has requested.
 func (s *reviewSession) listCommands(commands []waitingCommand) error {
 	for i := range commands {
 		c := &commands[i]

@@ -64,7 +64,8 @@ func (s *reviewSession) reviewWithdrawal(ctx context.Context, client *rpc.Client
 	if err != nil {
 		return err
 	}
-	change := localgit.Commit{Parent: r.branch.Tip, Edits: []localgit.Edit{edit}, Message: "Withdraw the promotion of " + name}
+	change := localgit.Commit{Parent: r.branch.Tip, Edits: []localgit.Edit{edit},
+		Message: "Withdraw the promotion of " + name}
 	commit, err := pushCommit(ctx, r.repo, r.branch.Name, change)
 	if err != nil {
 		return err

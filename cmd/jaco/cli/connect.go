@@ -97,7 +97,8 @@ func (g *Flags) checkSocket(goos string) error {
 		return WithHint(errors.New("no server is selected, and this machine is not a node: jacod runs only on Linux"),
 			hint+"\nRun commands that set up a node on that node.")
 	}
-	return WithHint(fmt.Errorf("no server is selected, and jaco cannot reach jacod at %s: the socket does not exist", g.Socket),
+	return WithHint(fmt.Errorf("no server is selected, and jaco cannot reach jacod at %s: the socket does not exist",
+		g.Socket),
 		hint+"\nIf this machine is a node, check that jacod is running (systemctl status jacod).")
 }
 

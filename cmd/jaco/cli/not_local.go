@@ -27,8 +27,9 @@ func (e *NotLocalError) SSHCommand(args []string, anyNode bool) string {
 	}
 	words := []string{"ssh", "root@" + status.ShellQuote(host), "jaco"}
 	for i, arg := range args {
-		isContext := arg == "--context" || strings.HasPrefix(arg, "--context=") || i > 0 && args[i-1] == "--context"
-		if !isContext {
+		isContextFlag := arg == "--context" || strings.HasPrefix(arg, "--context=")
+		isContextValue := i > 0 && args[i-1] == "--context"
+		if !isContextFlag && !isContextValue {
 			words = append(words, status.ShellQuote(status.ShellQuote(arg))) // the node's shell parses the words again
 		}
 	}

@@ -143,7 +143,8 @@ func (p *plan) takeSteps(r *policyedit.Report) error {
 	if first := p.additions[0]; len(first.secrets) > 0 {
 		fmt.Fprintln(r.Out, "The review asks for the secrets of the new environment. Do not use production's values.")
 		for _, file := range first.deployment.PasswordFiles {
-			fmt.Fprintf(r.Out, "For %s, enter the output of: htpasswd -nB USER\n", terminal.Sanitize(path.Base(file.File.Path)))
+			fmt.Fprintf(r.Out, "For %s, enter the output of: htpasswd -nB USER\n",
+				terminal.Sanitize(path.Base(file.File.Path)))
 		}
 	}
 	err := r.Sign("Add " + strings.Join(references, ", ")) // it fails without the privileges of the next step
@@ -156,7 +157,8 @@ func (p *plan) takeSteps(r *policyedit.Report) error {
 
 // botCommands returns the commands that let a bot open the new previews. Each deployment's previews have one bot.
 func (p *plan) botCommands(previews []string) []string {
-	name, grant := "preview-bot", " --bot "+strings.Join(previews, ",")+" --sign"
+	name := "preview-bot"
+	grant := " --bot " + strings.Join(previews, ",") + " --sign"
 	isOwn := func(granted string) bool { return strings.HasPrefix(granted, p.deployment+"@") }
 	isOthers := func(s signing.Signer) bool {
 		return s.Name == name && len(s.Images) > 0 && !slices.ContainsFunc(s.Images, isOwn)

@@ -103,7 +103,8 @@ func Checkout(ctx context.Context, dir string, from Commit, to signing.Hash) err
 	if _, err := Output(ctx, dir, "read-tree", "-m", "-u", local.String(), to.String()); err != nil {
 		return err
 	}
-	if _, err := Output(ctx, dir, "update-ref", "-m", "jaco audit review", "HEAD", to.String(), head.String()); err != nil {
+	_, err = Output(ctx, dir, "update-ref", "-m", "jaco audit review", "HEAD", to.String(), head.String())
+	if err != nil {
 		return err
 	}
 	if _, absent := ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", "REVERT_HEAD"); absent == nil {

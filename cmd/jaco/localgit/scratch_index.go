@@ -86,9 +86,11 @@ func (s *ScratchIndex) AddAll(ctx context.Context, tops []string) error {
 	return nil
 }
 
-// VisibleFiles returns the files below some top-level paths that git tracks or does not ignore. Each ends with a zero byte.
+// VisibleFiles returns the files below some top-level paths that git tracks or does not ignore. Each ends with a zero
+// byte.
 func (s *ScratchIndex) VisibleFiles(ctx context.Context, tops []string) (string, error) {
-	return s.Run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, tops...)...)
+	return s.Run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"},
+		tops...)...)
 }
 
 // gitPath returns the absolute path of a file in the repository's git directory.

@@ -135,7 +135,8 @@ func raiseTrustVersion(ctx context.Context, tree *patchTree, inForce string) (st
 	_, err = tree.drafts(nil) // parses the result
 	return []string{
 		fmt.Sprintf("Raises the version of trust.yaml to %d.", old.Version+1),
-		fmt.Sprintf("To see all changes of that version, run: git diff %s -- trust.yaml keys", terminal.ShortID(inForce)),
+		fmt.Sprintf("To see all changes of that version, run: git diff %s -- trust.yaml keys",
+			terminal.ShortID(inForce)),
 	}, err
 }
 

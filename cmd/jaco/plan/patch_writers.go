@@ -29,7 +29,8 @@ func (j *patchJob) addSecondWriters() error {
 	return nil
 }
 
-// printSecondWriters prints the conflicts that addSecondWriters has found. The plan itself shows only their missing privileges.
+// printSecondWriters prints the conflicts that addSecondWriters has found. The plan itself shows only their missing
+// privileges.
 func (j *patchJob) printSecondWriters(out io.Writer) {
 	var conflicts []string
 	for _, p := range j.clusters {
@@ -37,7 +38,8 @@ func (j *patchJob) printSecondWriters(out io.Writer) {
 			if isNewWriter(wait, p) && !slices.Contains(conflicts, wait.Problem) {
 				conflicts = append(conflicts, wait.Problem)
 				fmt.Fprintln(out)
-				printWrapped(out, "Conflict: ", signing.QualifiedName(signing.SplitUnitName(p.environments, wait.Deployment))+": "+wait.Problem)
+				printWrapped(out, "Conflict: ",
+					signing.QualifiedName(signing.SplitUnitName(p.environments, wait.Deployment))+": "+wait.Problem)
 			}
 		}
 	}

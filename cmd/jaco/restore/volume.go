@@ -76,7 +76,8 @@ DIR is any directory in the clone. The default is the current directory.`,
 				if signing.Sign {
 					return signing.SignEdits(dir, "Restore "+r.label())
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "To review, sign and push the edit, run: %s\n", worktree.SignCommand(dir, "Restore "+r.label()))
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "To review, sign and push the edit, run: %s\n",
+					worktree.SignCommand(dir, "Restore "+r.label()))
 				return err
 			})
 		},

@@ -187,7 +187,8 @@ func checkCloneIsCurrent(ctx context.Context, dir string, sync *status.Sync) err
 }
 
 // printLostVolumes returns an error if a volume is left out.
-func printLostVolumes(out io.Writer, dir string, volumes []lostVolume, changes []cli.FileChange, result *worktree.Result) error {
+func printLostVolumes(out io.Writer, dir string, volumes []lostVolume, changes []cli.FileChange,
+	result *worktree.Result) error {
 	t := terminal.NewTable(out, "VOLUME", "BACKUP (UTC)", "NOTE")
 	t.WrapLast()
 	left := 0

@@ -99,7 +99,8 @@ func runOnFile(cmd *cobra.Command, global *cli.Flags, args []string, f flags) er
 		return err
 	}
 	fmt.Fprintln(cmd.OutOrStdout())
-	return f.signing.SignEdits(file.root, "Change the secret "+terminal.Sanitize(strings.TrimPrefix(file.path, "deployments/")))
+	return f.signing.SignEdits(file.root,
+		"Change the secret "+terminal.Sanitize(strings.TrimPrefix(file.path, "deployments/")))
 }
 
 // printSetting prints an encrypted value for cluster.yaml.

@@ -47,7 +47,8 @@ type update struct {
 
 // edit sets or removes a value, and prints the result.
 func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error {
-	ctx, out := cmd.Context(), cmd.OutOrStdout()
+	ctx := cmd.Context()
+	out := cmd.OutOrStdout()
 	nextValue := sync.OnceValues(func() ([]byte, error) { return f.askValue(cmd) })
 	if options.generate {
 		nextValue = generateValue
@@ -72,8 +73,8 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 	return nil
 }
 
-// write sets or removes a value in all files that the path selects, or in none. It calls nextValue for each file. It does
-// that last, so that the user types no secret in vain.
+// write sets or removes a value in all files that the path selects, or in none. It calls nextValue for each file. It
+// does that last, so that the user types no secret in vain.
 func (f *file) write(ctx context.Context, client *rpc.Client, options flags,
 	nextValue func() ([]byte, error)) ([]*update, *worktree.Result, error) {
 	files, err := f.expand()
@@ -89,7 +90,8 @@ func (f *file) write(ctx context.Context, client *rpc.Client, options flags,
 			return nil, nil, err
 		}
 		if l := updates[i].readers; selected != f && l.cluster.IsApprovedAsNonPreview(l.at) {
-			return nil, nil, cli.WithHint(fmt.Errorf("%s is a preview in your clone, but not in its approved revision", l.deployments[0].name),
+			return nil, nil, cli.WithHint(fmt.Errorf("%s is a preview in your clone, but not in its approved revision",
+				l.deployments[0].name),
 				"To see who changed that, run: git log -p -G preview")
 		}
 	}
@@ -239,7 +241,8 @@ func (f *file) parseForEdit(mustExist bool) (*sops.File, error) {
 		return nil, err
 	}
 	if lost := lostByEdit(parsed, f.data); lost != "" {
-		return nil, cli.WithHint(fmt.Errorf("%s has %s, which this command cannot keep", f.path, lost), "Run: sops edit "+f.quotedPath())
+		return nil, cli.WithHint(fmt.Errorf("%s has %s, which this command cannot keep", f.path, lost),
+			"Run: sops edit "+f.quotedPath())
 	}
 	return parsed, nil
 }

@@ -131,9 +131,11 @@ func (f *file) read() ([]byte, error) {
 // checkIsCurrent returns an error if the clone's upstream has another version of the file, because git cannot merge two
 // encrypted files.
 func (f *file) checkIsCurrent(ctx context.Context) error {
-	_, _ = f.repo.Output(ctx, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head") // the last fetch decides if it fails
+	// If this fetch fails, the comparison uses the result of the last one.
+	_, _ = f.repo.Output(ctx, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head")
 	pattern := ":(glob)" + strings.Replace(globEscaper.Replace(f.path), secretfile.AllPreviews, "*", 1)
-	changed, _ := f.repo.Output(ctx, "diff", "--name-only", "HEAD...@{upstream}", "--", pattern) // a branch may have no upstream
+	// A branch may have no upstream.
+	changed, _ := f.repo.Output(ctx, "diff", "--name-only", "HEAD...@{upstream}", "--", pattern)
 	if changed == "" {
 		return nil
 	}

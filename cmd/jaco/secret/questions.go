@@ -102,7 +102,8 @@ func (a Questions) Ask(ctx context.Context) error {
 	}
 	if len(missing) > 0 {
 		return cli.WithHint(errors.New("the deployments were not pushed, because they lack secrets"),
-			"Set them, and then run the review again. For a random value, add --generate.\n  "+strings.Join(missing, "\n  "))
+			"Set them, and then run the review again. For a random value, add --generate.\n  "+
+				strings.Join(missing, "\n  "))
 	}
 	return nil
 }
@@ -113,7 +114,8 @@ func (a Questions) ask(ctx context.Context, q question, identities func() secret
 		return errKept
 	}
 	format, _ := sops.FormatOf(q.path) // each question is about an encrypted file
-	f := &file{repo: a.Repo, root: a.Repo.Dir, path: q.path, format: format, variable: q.variable, identities: identities}
+	f := &file{repo: a.Repo, root: a.Repo.Dir, path: q.path, format: format, variable: q.variable,
+		identities: identities}
 	if f.tree, err = worktree.Open(ctx, f.root); err != nil {
 		return err
 	}
@@ -122,8 +124,9 @@ func (a Questions) ask(ctx context.Context, q question, identities func() secret
 	}
 	answer := sync.OnceValues(func() ([]byte, error) {
 		if len(q.databases) > 0 {
-			terminal.Println(a.Out, terminal.Sanitize("The next value is a password of "+strings.Join(q.databases, ", ")+
-				". A database ignores a new secret, so first change the password in the database; see "+review.PasswordGuide+"."), "  ")
+			terminal.Println(a.Out,
+				terminal.Sanitize("The next value is a password of "+strings.Join(q.databases, ", ")+
+					". A database ignores a new secret, so first change the password in the database; see "+review.PasswordGuide+"."), "  ")
 		}
 		return terminal.AskHiddenAt(a.Keyboard, a.Out, q.prompt())
 	})
@@ -153,7 +156,9 @@ func (a Questions) find(ctx context.Context, tree *worktree.Tree) (questions []q
 	var deployments []*desired.Deployment
 	for _, name := range slices.Sorted(maps.Keys(drafts)) {
 		draft := drafts[name]
-		isEdited := slices.ContainsFunc(a.Edited, func(file string) bool { return strings.HasPrefix(file, draft.Path()+"/") })
+		isEdited := slices.ContainsFunc(a.Edited, func(file string) bool {
+			return strings.HasPrefix(file, draft.Path()+"/")
+		})
 		if !isEdited || draft.OnlyIfRunning {
 			continue
 		}
@@ -223,7 +228,8 @@ func (a Questions) knownValues(
 	if err != nil || !lostPerson {
 		return nil, err
 	}
-	was, now := before.Nonces(), after.Nonces()
+	was := before.Nonces()
+	now := after.Nonces()
 	names := slices.DeleteFunc(after.Keys(), func(name string) bool { return was[name] != now[name] })
 	if after.Format() == sops.Binary && len(names) > 0 {
 		return []string{""}, nil
@@ -243,7 +249,8 @@ func databasesUsing(deployments []*desired.Deployment, tree *worktree.Tree, file
 	data, _ := tree.ReadFile(file) // the caller has parsed it
 	for _, d := range deployments {
 		for i := range d.Services {
-			if verified.IsDatabasePassword(&d.Services[i], desired.EncryptedFile{Path: file, Data: string(data)}, variable) {
+			encrypted := desired.EncryptedFile{Path: file, Data: string(data)}
+			if verified.IsDatabasePassword(&d.Services[i], encrypted, variable) {
 				names = append(names, d.Reference()+"/"+d.Services[i].Name)
 			}
 		}
@@ -269,7 +276,8 @@ func joinPreviews(tree *worktree.Tree, questions []question) (joined []question)
 		isPreview := slices.ContainsFunc(previews, func(f *file) bool { return f.path == q.path })
 		lacksQuestion := func(f *file) bool {
 			return !slices.ContainsFunc(questions, func(other question) bool {
-				return other.path == f.path && other.variable == q.variable && other.isMissing == q.isMissing && !other.needsSOPS
+				isSameValue := other.path == f.path && other.variable == q.variable
+				return isSameValue && other.isMissing == q.isMissing && !other.needsSOPS
 			})
 		}
 		if isPreview && !q.needsSOPS && !slices.ContainsFunc(previews, lacksQuestion) {

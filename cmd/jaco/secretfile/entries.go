@@ -47,7 +47,9 @@ func Update(earlier, approved *sops.File, dataKey []byte, values map[string]stri
 func keepEntries(envelope *sops.Envelope, file *sops.File) {
 	holders := Holders(file)
 	for _, entry := range file.WrappedKeys() {
-		at := slices.IndexFunc(envelope.Keys, func(key sops.WrappedKey) bool { return key.Recipient == entry.Recipient })
+		at := slices.IndexFunc(envelope.Keys, func(key sops.WrappedKey) bool {
+			return key.Recipient == entry.Recipient
+		})
 		if at >= 0 && slices.Contains(holders, entry.Recipient) {
 			envelope.Keys[at] = entry
 		}

@@ -49,7 +49,9 @@ func (c *Cluster) mayApprove(at Location, key string) bool {
 	}
 	owner := readers.Owner(c.Trust, key)
 	return owner != nil &&
-		slices.ContainsFunc(environments, func(name string) bool { return c.Trust.In(name).MayApprove(at.Path, owner.Name) })
+		slices.ContainsFunc(environments, func(name string) bool {
+			return c.Trust.In(name).MayApprove(at.Path, owner.Name)
+		})
 }
 
 func recipientsOf(file *sops.File) []string {

@@ -128,7 +128,8 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 				recipients = readers.RecipientsOf(trust, findSigner(trust, name), time.Now())
 			}
 			return secrets.share(ctx, cluster, recipients, func(file string) bool {
-				return mayApprove(trust, name, file) && mayApprove(policy.After, name, file) // the clone may have a stricter rule
+				// The clone may have a stricter rule.
+				return mayApprove(trust, name, file) && mayApprove(policy.After, name, file)
 			})
 		})
 		if err != nil {
@@ -142,7 +143,8 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 	report.Flags = flags.signing
 	err = report.finishAddition(flags.noSecrets, len(recipients) > 0)
 	if len(secrets.failures) > 0 {
-		return cli.WithHint(errors.Join(append(secrets.failures, err)...), "The other edits were written. Fix the cause, and repeat the command.")
+		return cli.WithHint(errors.Join(append(secrets.failures, err)...),
+			"The other edits were written. Fix the cause, and repeat the command.")
 	}
 	return err
 }
@@ -195,7 +197,8 @@ func removeSigner(ctx context.Context, out io.Writer, global *cli.Flags, name st
 		secrets.failures = append(secrets.failures, fmt.Errorf("%s is still a reader of %s", name, terminal.Sanitize(strings.Join(left, ", "))))
 	}
 	if len(secrets.failures) > 0 {
-		return cli.WithHint(errors.Join(append(secrets.failures, err)...), "The other edits were written. Follow the printed steps to finish the removal.")
+		return cli.WithHint(errors.Join(append(secrets.failures, err)...),
+			"The other edits were written. Follow the printed steps to finish the removal.")
 	}
 	return err
 }

@@ -112,7 +112,8 @@ func (d *deployment) reportReferences(service string, old, kept map[hostName]boo
 
 // isCaptionLabel reports whether a field is a label that a dashboard only displays, such as homepage.name.
 func isCaptionLabel(field string) bool {
-	return strings.HasPrefix(field, "label ") && slices.Contains([]string{".name", ".title", ".group", ".description", ".icon"}, path.Ext(field))
+	return strings.HasPrefix(field, "label ") &&
+		slices.Contains([]string{".name", ".title", ".group", ".description", ".icon"}, path.Ext(field))
 }
 
 // oldNames returns the names under which Docker resolves a service of a Compose project.

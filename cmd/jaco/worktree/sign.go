@@ -76,7 +76,8 @@ func checkNoUntrackedFiles(ctx context.Context, dir string) error {
 	for name := range strings.SplitSeq(out, "\x00") {
 		if _, isEncrypted := sops.FormatOf(name); name != "" && !isEncrypted {
 			return cli.WithHint(
-				fmt.Errorf("nothing was changed, because --sign would also push the untracked file %s", terminal.Sanitize(name)),
+				fmt.Errorf("nothing was changed, because --sign would also push the untracked file %s",
+					terminal.Sanitize(name)),
 				"Move the file out of the clone. If it belongs in the commit, add it with `git add`.",
 			)
 		}

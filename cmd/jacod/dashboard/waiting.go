@@ -19,7 +19,8 @@ type waitingCard struct {
 // waitingCards returns the cards of all deployments in a status that is already restricted to the viewer.
 func waitingCards(st *status.Status, v viewer) (cards []waitingCard) {
 	for _, r := range st.Sync.Releases {
-		card := waitingCard{Deployment: r.Deployment, Summary: r.String(), Step: r.Step(st.Cluster.DisplayName(r.Deployment))}
+		card := waitingCard{Deployment: r.Deployment, Summary: r.String(),
+			Step: r.Step(st.Cluster.DisplayName(r.Deployment))}
 		if r.Unfit == "" {
 			card.Kind = "release"
 		}

@@ -92,7 +92,8 @@ func (f *DifferenceFinder) check(name string, revision *desired.Deployment, deri
 		plain, err := agent.Decrypt(key, name, file)
 		isReported := slices.ContainsFunc(unreadable, func(n desired.Note) bool { return n.File == file.Path })
 		if err != nil && !isReported {
-			unreadable = append(unreadable, desired.Note{File: file.Path, Message: "new replicas cannot start: " + err.Error()})
+			unreadable = append(unreadable,
+				desired.Note{File: file.Path, Message: "new replicas cannot start: " + err.Error()})
 		}
 		return plain
 	}
