@@ -17,7 +17,7 @@ const downWithin = 40 * time.Second
 
 // bySnapshot sends two forged snapshots to a lagging node. The first has a truncated history
 // followed by forged entries, and the second has a different anchor. The compromised node and the
-// victim then rejoin, as docs/operate/troubleshooting.md describes.
+// victim then rejoin, as docs/reference/recovery.md describes.
 func (s *trial) bySnapshot(t *testing.T) {
 	victim := s.AddMember()
 	tip := s.revisions[len(s.revisions)-1]
