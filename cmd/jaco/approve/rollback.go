@@ -122,8 +122,7 @@ func otherWaysBack(d *status.Deployment, revision string, options signing.Rollba
 	}
 	for _, release := range cmp.Or(d.Rollback, &status.Rollback{}).Releases {
 		if release.Revision == revision && release.Revert != "" {
-			lines = append(lines, "To revert the release, run: "+terminal.Sanitize(release.Revert),
-				"If the plan is right, push the commit, or open a pull request for it.")
+			lines = append(lines, "To revert the release, run: "+terminal.Sanitize(release.Revert))
 		}
 	}
 	return lines

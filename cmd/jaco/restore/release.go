@@ -66,7 +66,8 @@ func (c releaseComparison) check(d *status.Deployment, draft fleet.Draft) error 
 		return nil
 	}
 	paths := status.ShellQuote(terminal.Sanitize(":/" + draft.Path()))
-	hint := "Return to the release that serves now, and then run this command again:\n  git restore --source " + terminal.ShortID(d.Revision) + " -- " + paths
+	hint := "Return to the release that serves now, and then run this command again:\n" +
+		"  git stash -u && git restore --source " + terminal.ShortID(d.Revision) + " -- " + paths
 	if draft.Environment != "" { // the first pattern matches only shared files
 		own := status.ShellQuote(terminal.Sanitize(":/" + draft.Path() + "/env/" + draft.Environment))
 		hint += " " + status.ShellQuote(terminal.Sanitize(":/!"+draft.Path()+"/env")) + " && git restore --source " + terminal.ShortID(d.Revision) + " -- " + own

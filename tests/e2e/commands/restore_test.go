@@ -166,7 +166,7 @@ func (f *fleet) runRestore(command string) result {
 	f.t.Helper()
 	if f.deployment(shop).RolledBackOnRequest {
 		refused := f.try(f.alice, command)
-		undo := regexp.MustCompile(`git restore .*`).FindString(refused.String())
+		undo := regexp.MustCompile(`git stash .*`).FindString(refused.String())
 		if refused.code == 0 || undo == "" {
 			f.t.Fatalf("the command must not bring the withdrawn release back:\n%s", refused)
 		}

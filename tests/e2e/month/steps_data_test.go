@@ -222,7 +222,7 @@ func failMigration(m *month) {
 		}
 
 		restore := m.mustPrint("jaco status backups "+m.shop.qualifiedName(), `jaco bootstrap restore volume .*`)[0]
-		m.alice.Run(m.mustPrint("! "+restore, `git restore .*`)[0])
+		m.alice.Run(m.mustPrint("! "+restore, `git stash .*`)[0])
 		m.mustPrint(restore, `(?m)^Wrote deployments/`)
 		m.shop.committed.message = m.shop.expected.message
 		m.shop.pushApproved("Restore the database")
