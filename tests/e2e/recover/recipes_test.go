@@ -189,6 +189,24 @@ func (d *databases) addRecipes() {
 	}
 }
 
+// restoreAfterRelease pushes a release. It then undoes the release and restores both volumes in one commit, as the
+// manual describes.
+func (d *databases) restoreAfterRelease(backups map[string]time.Time) {
+	d.t.Helper()
+	d.owner.Run("sed -i s/infinity/1d/ " + stage.Path("shop"))
+	d.push()
+	restore := func(volume string) string {
+		at := backups[volume].UTC().Format("2006-01-02T15:04:05")
+		return "jaco bootstrap restore volume shop/" + volume + " --backup " + at
+	}
+	d.owner.Run("git revert --no-commit HEAD")
+	d.owner.Run(restore("postgres"))
+	d.owner.Run(restore("mariadb") + " --sign --yes")
+	if left := d.owner.Run("git status --porcelain && git grep -c infinity origin/main"); !strings.HasPrefix(left, "origin/") {
+		d.t.Errorf("the clone has edits left:\n%s", left)
+	}
+}
+
 // runSteps runs the printed git commands, and then the printed review of the edits. The review comes last, because it waits
 // for the services whose volumes a git command gives up.
 func (d *databases) runSteps(output string) {
@@ -233,10 +251,7 @@ func TestRecipes(t *testing.T) {
 	d.backUp()
 	d.wantRows("after the second rotation", 150)
 
-	for volume, at := range older {
-		d.owner.Run("jaco bootstrap restore volume shop/" + volume + " --backup " + at.UTC().Format("2006-01-02T15:04:05"))
-	}
-	d.push()
+	d.restoreAfterRelease(older)
 	d.wantRows("after the restore", 100)
 	if got := d.query("postgres", "SELECT has_table_privilege('pg_monitor', 'orders', 'SELECT')"); got != "t" {
 		t.Errorf("the restore has lost a grant: %s", got)
