@@ -102,11 +102,17 @@ func (h *history) expire(now time.Time) {
 		h.usual = h.usual.halved()
 		h.halvedAt = now
 	}
-	if !h.isUnusual {
-		h.usual.Add(sum(h.buckets[:old]))
+	for _, b := range h.buckets[:old] {
+		if !h.isUnusual && !b.isBurst() {
+			h.usual.Add(b.Counts)
+		}
 	}
 	h.buckets = slices.Delete(h.buckets, 0, old)
 }
+
+// isBurst reports whether most of many requests got an error. That is never usual, even if it was too short for an
+// outage.
+func (b *bucket) isBurst() bool { return b.total() >= mostSpan.requests && 2*b.allErrors() > b.total() }
 
 // within returns the buckets of a span.
 func (h *history) within(s span, now time.Time) []bucket {

@@ -246,3 +246,13 @@ func TestOutageBeginsAfterItsRelease(t *testing.T) {
 		})
 	}
 }
+
+func TestShortBurstDoesNotHideTheNextOutage(t *testing.T) {
+	s := newShop()
+	s.serve(30*time.Second, steady(75, 0))
+	s.serve(2*SampleInterval, steady(75, 75))
+	s.serve(Window+SampleInterval, steady(75, 0))
+	s.release(2)
+	s.serve(time.Minute, steady(75, 19))
+	s.wantEvents(t, begun)
+}
