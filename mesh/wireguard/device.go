@@ -148,6 +148,12 @@ func (d *Device) set(ctx context.Context, config *Config, result *Result) error 
 	if d.last != nil && !made {
 		result.Repaired = append(result.Repaired, d.last.tunnel.differences(&inside)...)
 	}
+	if d.user != nil && d.user.standby && len(config.Peers) > 0 {
+		if err := d.leaveStandby(ctx, result.MTU); err != nil {
+			return err
+		}
+		inside = tunnel{}
+	}
 	kind := kindKernel
 	if result.Mode == Userspace {
 		kind = kindUserspace

@@ -84,8 +84,7 @@ func (d *Device) chooseLink(ctx context.Context, config *Config, found *network,
 }
 
 func (d *Device) makeUserspace(ctx context.Context, config *Config, result *Result) (err error) {
-	// wireguard-go outlives this call to Set. Close stops it.
-	d.user, err = d.startUserspace(context.WithoutCancel(ctx), config.Interface, result.MTU)
+	d.user, err = d.startUserspace(ctx, config.Interface, result.MTU, len(config.Peers) == 0)
 	return err
 }
 

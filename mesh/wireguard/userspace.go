@@ -33,11 +33,13 @@ func socketPath(name string) string { return filepath.Join(socketDirectory, name
 
 // userspace is an instance of wireguard-go in this process, together with its control socket.
 type userspace struct {
-	name   string
-	index  int // interface index
-	device *device.Device
-	tasks  sync.WaitGroup
-	stop   context.CancelFunc
+	name    string
+	index   int      // interface index
+	file    *os.File // the TUN device
+	standby bool     // see standbyTUN
+	device  *device.Device
+	tasks   sync.WaitGroup
+	stop    context.CancelFunc
 
 	mu       sync.Mutex // guards the fields below
 	listener *net.UnixListener
@@ -45,9 +47,8 @@ type userspace struct {
 	open     map[net.Conn]bool
 }
 
-// startUserspace creates a TUN device and starts wireguard-go on it. ctx must last as long as the
-// device. The caller must hold d.mu.
-func (d *Device) startUserspace(ctx context.Context, name string, mtu int) (*userspace, error) {
+// startUserspace creates a TUN device and starts wireguard-go on it. The caller must hold d.mu.
+func (d *Device) startUserspace(ctx context.Context, name string, mtu int, standby bool) (*userspace, error) {
 	if err := removeStaleSocket(ctx, name); err != nil {
 		return nil, err
 	}
@@ -62,15 +63,28 @@ func (d *Device) startUserspace(ctx context.Context, name string, mtu int) (*use
 	case err != nil:
 		return nil, fmt.Errorf("create interface %s: %w", name, err)
 	}
+	return d.runUserspace(ctx, name, wire, standby)
+}
+
+// runUserspace starts wireguard-go on wire, and closes wire if that fails. The caller must hold d.mu.
+func (d *Device) runUserspace(ctx context.Context, name string, wire tun.Device, standby bool) (*userspace, error) {
 	link, err := d.handle.LinkByName(name)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("find interface %s: %w", name, err), wire.Close())
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	// wireguard-go outlives the call to Set. Close stops it.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	u := &userspace{name: name, index: link.Attrs().Index, stop: cancel, open: map[net.Conn]bool{}}
+	u.file = wire.File()
+	u.standby = standby
+	bind := conn.NewDefaultBind()
+	if standby {
+		wire = standbyTUN{wire}
+		bind = standbyBind{bind}
+	}
 	ours := alwaysUpTUN{Device: wire, events: make(chan tun.Event)}
 	u.tasks.Go(ours.forward)
-	u.device = device.NewDevice(ours, conn.NewDefaultBind(), &device.Logger{
+	u.device = device.NewDevice(ours, bind, &device.Logger{
 		Verbosef: device.DiscardLogf,
 		Errorf: func(format string, args ...any) {
 			d.logger.Debug("wireguard-go reports an error", "error", fmt.Sprintf(format, args...))
