@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime"
 	"runtime/debug"
 	"syscall"
 	"time"
@@ -44,6 +45,8 @@ func newClock(offset string) (func() time.Time, error) {
 }
 
 func main() {
+	// Dependencies link runtime/pprof, which turns on heap sampling, but jacod serves no profiles.
+	runtime.MemProfileRate = 0
 	version = buildversion.Of(version, debug.ReadBuildInfo)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := newRoot().ExecuteContext(ctx)
