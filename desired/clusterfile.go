@@ -30,7 +30,7 @@ var (
 	labelName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._/-]*$`)
 	// versionName matches a valid jacod version. It is strict because a version is also used as a
 	// directory name.
-	versionName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.+_-]{0,99}$`)
+	versionName = lazyRegexp(`^[a-zA-Z0-9][a-zA-Z0-9.+_-]{0,99}$`)
 	archName    = regexp.MustCompile(`^[a-z0-9]{1,20}$`)
 	sha256Text  = regexp.MustCompile(`^[0-9a-f]{64}$`)
 )
@@ -157,7 +157,7 @@ func readNodeLabels(v *value, name string, rep *report) map[string]string {
 		switch {
 		case len(e.key) > MaxName || !labelName.MatchString(e.key):
 			rep.addf(e.line, here, "invalid label name: use at most %d letters, digits, . _ / and -", MaxName)
-		case e.value.shape != scalar || e.value.scalar == nil || !nodeLabelValue.MatchString(e.value.text):
+		case e.value.shape != scalar || e.value.scalar == nil || !nodeLabelValue().MatchString(e.value.text):
 			rep.addf(e.value.line, here, "a label's value must be a string of 1 to 255 characters without spaces")
 		default:
 			labels[e.key] = e.value.text
@@ -168,7 +168,7 @@ func readNodeLabels(v *value, name string, rep *report) map[string]string {
 
 // nodeLabelValue matches a valid value of a node label. It excludes spaces, because a placement
 // constraint cannot contain them.
-var nodeLabelValue = regexp.MustCompile(`^\S{1,255}$`)
+var nodeLabelValue = lazyRegexp(`^\S{1,255}$`)
 
 // readDuration reads a duration between least and most.
 func readDuration(v *value, name string, least, most time.Duration, rep *report) time.Duration {
@@ -198,7 +198,7 @@ func readUpgrade(v *value, name string, rep *report) *Upgrade {
 	u := &Upgrade{}
 	ok := rep.fields(v, name, map[string]func(entry, string){
 		"version": func(e entry, name string) {
-			if text, ok := rep.text(e.value, name); ok && !versionName.MatchString(text) {
+			if text, ok := rep.text(e.value, name); ok && !versionName().MatchString(text) {
 				rep.addf(e.line, name, "%s is not a version such as v1.5.0", quoted(text))
 			} else {
 				u.Version = text

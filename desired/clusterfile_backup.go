@@ -88,7 +88,7 @@ func (t *BackupTarget) Fingerprint() string {
 const maxBackupTargets = 16
 
 var (
-	bucketName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{1,254}$`)
+	bucketName = lazyRegexp(`^[a-zA-Z0-9][a-zA-Z0-9._-]{1,254}$`)
 	hostPort   = regexp.MustCompile(`^([a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?$`)
 	hostKey    = regexp.MustCompile(`^(ssh-ed25519|ecdsa-sha2-nistp(256|384|521)|ssh-rsa) [A-Za-z0-9+/]{32,}={0,2}$`)
 )
@@ -303,7 +303,7 @@ func readS3(v *value, name string, rep *report) *S3Target {
 	if t.Endpoint != "" && !hostPort.MatchString(t.Endpoint) {
 		rep.addf(v.child("endpoint").line, join(name, "endpoint"), "%s is not a host, a host:port or a URL without a path", quoted(t.Endpoint))
 	}
-	if t.Bucket != "" && !bucketName.MatchString(t.Bucket) {
+	if t.Bucket != "" && !bucketName().MatchString(t.Bucket) {
 		rep.addf(v.child("bucket").line, join(name, "bucket"), "%s is not a valid bucket name", quoted(t.Bucket))
 	}
 	return t

@@ -2,7 +2,6 @@ package desired
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -21,7 +20,7 @@ type LoginCookie struct {
 // maxLoginCookies limits the cookies, and the services of one cookie.
 const maxLoginCookies = 64
 
-var loginCookieName = regexp.MustCompile(`^[\w.-]{1,200}\*?$`)
+var loginCookieName = lazyRegexp(`^[\w.-]{1,200}\*?$`)
 
 // LoginCookies is the section ingress.login_cookies.
 type LoginCookies []LoginCookie
@@ -47,7 +46,7 @@ func readLoginCookies(v *value, name string, rep *report) (list LoginCookies) {
 	}
 	for _, e := range sortedEntries(v) {
 		here, cookie := join(name, e.key), LoginCookie{Name: e.key}
-		if !loginCookieName.MatchString(e.key) {
+		if !loginCookieName().MatchString(e.key) {
 			rep.addf(e.line, here, "not a cookie name of letters, digits, _, . and -, with an optional * at the end")
 		}
 		if !rep.texts(e.value, here) {

@@ -55,7 +55,7 @@ var imageWithVariable = regexp.MustCompile(`^(.+):\$(?:([A-Za-z_][A-Za-z0-9_]*)|
 var imageAssignment = regexp.MustCompile(`^(\x{FEFF}?\s*(?:export\s+)?(\w+)\s*=\s*)("[^"]*"|'[^']*'|[^\s"']*)((?: [ \t]*#.*)?\s*)$`)
 
 // imageLine matches a line of ImagesFile without quotes, spaces and comments.
-var imageLine = regexp.MustCompile(`^([A-Za-z_][A-Za-z0-9_]*)=(\w[\w.-]{0,127}(?:@sha256:[0-9a-f]{64})?)$`)
+var imageLine = lazyRegexp(`^([A-Za-z_][A-Za-z0-9_]*)=(\w[\w.-]{0,127}(?:@sha256:[0-9a-f]{64})?)$`)
 
 // ImageUpdates returns the x-jaco-update settings of a deployment. It takes the same arguments as
 // Compile. The deployment does not have to compile, since a tag may still be missing. If no service
@@ -236,7 +236,7 @@ func unquoteTag(value string) string {
 // isBareImageLine reports whether the releases up to log format 13 accept a line of ImagesFile.
 func isBareImageLine(line string) bool {
 	line = strings.TrimSpace(line)
-	return line == "" || line[0] == '#' || imageLine.MatchString(line)
+	return line == "" || line[0] == '#' || imageLine().MatchString(line)
 }
 
 // SetImageTags updates the given variables in the text of an ImagesFile. Missing variables are
@@ -312,7 +312,7 @@ func ImageTags(text string) map[string]string {
 
 // CheckImageTag returns an error unless VARIABLE=TAG is a valid line of an ImagesFile.
 func CheckImageTag(variable, tag string) error {
-	if parts := imageLine.FindStringSubmatch(variable + "=" + tag); parts == nil || parts[1] != variable {
+	if parts := imageLine().FindStringSubmatch(variable + "=" + tag); parts == nil || parts[1] != variable {
 		return fmt.Errorf("want VARIABLE=TAG or VARIABLE=TAG@sha256:…, not %s", quoted(variable+"="+tag))
 	}
 	return nil

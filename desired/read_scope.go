@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -22,7 +21,7 @@ type ReadScope struct {
 // maxScopePatterns limits ReadScope.Deployments.
 const maxScopePatterns = 100
 
-var scopePattern = regexp.MustCompile(`^[a-z0-9*-]{1,63}(@[a-z0-9*-]{1,30})?$`)
+var scopePattern = lazyRegexp(`^[a-z0-9*-]{1,63}(@[a-z0-9*-]{1,30})?$`)
 
 // Limited reports whether the scope denies anything.
 func (s ReadScope) Limited() bool { return s.NoLogs || s.Partial() }
@@ -36,7 +35,7 @@ func (s ReadScope) Check() error {
 		return fmt.Errorf("%d deployments are listed, but the limit is %d: use * to match several", len(s.Deployments), maxScopePatterns)
 	}
 	for _, pattern := range s.Deployments {
-		if !scopePattern.MatchString(pattern) || strings.Contains(pattern, "***") {
+		if !scopePattern().MatchString(pattern) || strings.Contains(pattern, "***") {
 			return fmt.Errorf("%s is not a deployment such as shop or shop@staging, or a pattern such as shop*", quoted(pattern))
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -159,12 +158,12 @@ func (r nodeCheckReader) read(own *Healthcheck) *NodeCheck {
 }
 
 // checkHost matches a host name or an IPv4 address, with an optional port.
-var checkHost = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,253}(:[0-9]{1,5})?$`)
+var checkHost = lazyRegexp(`^[A-Za-z0-9_.-]{1,253}(:[0-9]{1,5})?$`)
 
 // readTarget applies the fields host and scheme, which override the values from a route.
 func (r nodeCheckReader) readTarget(check *NodeCheck) {
 	if host, isSet := r.requestField("host", check); isSet {
-		if !checkHost.MatchString(host) {
+		if !checkHost().MatchString(host) {
 			r.fail("host", "must be a host name, such as shop.example.com")
 		}
 		check.Host = host
