@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/caddyserver/caddy/v2"
@@ -16,6 +17,7 @@ type logCore struct {
 	server *Server
 	log    *slog.Logger
 	ctx    context.Context //nolint:containedctx // Caddy's context, because zap passes none
+	fields []zapcore.Field // from With
 }
 
 func newLogCore(s *Server) *logCore { return &logCore{server: s, log: s.options.Log} }
@@ -36,9 +38,10 @@ func (c *logCore) Enabled(level zapcore.Level) bool {
 	return c.log.Enabled(c.ctx, slogLevel(level))
 }
 
-// With implements zapcore.Core.
+// With implements zapcore.Core. It leaves the encoding of fields to Write, because the reverse proxy
+// calls With for every request, and rarely logs anything.
 func (c *logCore) With(fields []zapcore.Field) zapcore.Core {
-	return &logCore{server: c.server, log: c.log.With(attributes(fields)...), ctx: c.ctx}
+	return &logCore{server: c.server, log: c.log, ctx: c.ctx, fields: slices.Concat(c.fields, fields)}
 }
 
 // Check implements zapcore.Core.
@@ -53,7 +56,8 @@ func (c *logCore) Check(entry zapcore.Entry, checked *zapcore.CheckedEntry) *zap
 
 // Write implements zapcore.Core.
 func (c *logCore) Write(entry zapcore.Entry, fields []zapcore.Field) error {
-	c.log.Log(c.ctx, slogLevel(entry.Level), entry.Message, append(attributes(fields), "logger", entry.LoggerName)...) //nolint:sloglint // the message comes from Caddy
+	args := append(attributes(slices.Concat(c.fields, fields)), "logger", entry.LoggerName)
+	c.log.Log(c.ctx, slogLevel(entry.Level), entry.Message, args...) //nolint:sloglint // the message comes from Caddy
 	return nil
 }
 

@@ -32,3 +32,24 @@ func TestLogOmitsPointerContents(t *testing.T) {
 		t.Errorf("the object's content was logged: %s", line)
 	}
 }
+
+func TestLogEncodesFieldsOnlyForWrittenEntries(t *testing.T) {
+	var out bytes.Buffer
+	s := &Server{options: Options{Log: slog.New(slog.NewTextHandler(&out, nil))}}
+	encoded := 0
+	request := zapcore.ObjectMarshalerFunc(func(encoder zapcore.ObjectEncoder) error {
+		encoded++
+		encoder.AddString("uri", "/a")
+		return nil
+	})
+	parent := zap.New(newLogCore(s)).With(zap.Object("request", request))
+	first := parent.With(zap.Int("read", 1))
+	parent.With(zap.Int("read", 2)).Debug("dropped")
+	if encoded != 0 {
+		t.Errorf("the request was encoded %d times without a log line", encoded)
+	}
+	first.Warn("text", zap.Int("status", 502))
+	if want := "msg=text request=map[uri:/a] read=1 status=502 "; !strings.Contains(out.String(), want) {
+		t.Errorf("no %q in %q", want, out.String())
+	}
+}
