@@ -12,7 +12,7 @@ var nomadFigures = []figure{
 	versusNomadWithoutLogs("idle-cpu", "%node", "%orchestrator-nologs"),
 	versusNomadWithoutLogs("deploy", "s/deploy", "s-spread/deploy-nologs", "cpu-s/deploy-nologs"),
 	versusNomadWithoutLogs("update", "s/update", "s-spread/update-nologs", "cpu-s/update-nologs"),
-	enforced(versusNomadWithoutLogs("memory", "MiB", "processes-nologs")),
+	versusNomadWithoutLogs("memory", "MiB", "processes-nologs"),
 }
 
 func versusNomad(name, metric string, want float64, parts ...string) figure {
@@ -37,11 +37,5 @@ func versusNomadWithoutLogs(name, metric string, parts ...string) figure {
 	f.name += "-nologs"
 	f.against = metric + "-nologs"
 	f.aim = true
-	return f
-}
-
-// enforced turns a figure's aim into a budget.
-func enforced(f figure) figure {
-	f.aim = false
 	return f
 }
