@@ -39,6 +39,9 @@ const (
 	minRiseFailures = 30
 	riseMargin      = 0.2
 	releaseMargin   = 0.05
+	// minRelapseErrors shows that a rollout has not repaired an outage, and expectedFailures that an outage has ended.
+	minRelapseErrors = 10
+	expectedFailures = 20
 
 	// maxAge is how long the requests of a quiet service count.
 	maxAge = time.Hour
@@ -256,6 +259,28 @@ func (h *history) hasRecovered(s span, outageShare float64, now time.Time) bool 
 	c := sum(h.within(s, now))
 	limit := h.usualShare() + min(riseMargin, max(outageShare-h.usualShare(), releaseMargin))/2
 	return share{c.failed(), c.total()}.rate() <= limit && c.total() >= s.requests && c.served() > 0
+}
+
+// hasStopped reports whether no request has failed for so long that an outage with the given share of failures would
+// have caused expectedFailures.
+func (h *history) hasStopped(outageShare float64, now time.Time) bool {
+	s := span{fullRecoverySpan.period, int64(expectedFailures / max(outageShare, releaseMargin))}
+	c := sum(h.within(s, now))
+	return c.failed() == 0 && c.served() >= s.requests
+}
+
+// continues returns a verdict if requests still get errors after a restart of the history, about as they did in an
+// outage with the given share of failures. The first bucket may have requests from before the repair.
+func (h *history) continues(outageShare float64) *verdict {
+	if len(h.buckets) < 2 {
+		return nil
+	}
+	c := sum(h.buckets[1:])
+	limit := max(outageShare/2, h.usualShare()+releaseMargin)
+	if c.allErrors() < minRelapseErrors || (share{c.allErrors(), c.total()}).rate() <= limit {
+		return nil
+	}
+	return &verdict{since: h.buckets[0].until, servedAt: h.buckets[0].until, counts: c}
 }
 
 // restart forgets the requests of an outage that has ended.

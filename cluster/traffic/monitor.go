@@ -232,6 +232,7 @@ func (s *serviceTraffic) summarize(key cluster.ServiceKey, rollout *cluster.Roll
 		o.ServiceKey = key
 		o.Revision = status.Converged
 		o.Reason = s.describe(key.Service, bad)
+		o.Hangs = o.Code == CodeFailing && sum(s.history.since(o.Since)).isHanging()
 		o.Unserved = s.unserved || o.Code == CodeNoEndpoint
 		summary.Outage = new(*o)
 		summary.Failing = true

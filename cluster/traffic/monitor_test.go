@@ -256,3 +256,29 @@ func TestShortBurstDoesNotHideTheNextOutage(t *testing.T) {
 	s.serve(time.Minute, steady(75, 19))
 	s.wantEvents(t, begun)
 }
+
+// The chat reports a recovery 45 s after the end of an outage, so a relapse must be found earlier.
+func TestRolloutThatRepairsNothingIsNoticedSoon(t *testing.T) {
+	s := newShop()
+	s.serve(10*time.Minute, steady(6, 0))
+	s.serve(3*time.Minute, steady(6, 3))
+	began := s.summary().Outage.Began
+	s.release(2)
+	s.serve(35*time.Second, steady(6, 3))
+	if o := s.summary().Outage; o == nil || !o.Began.Equal(began) {
+		t.Errorf("the outage is %+v, want the one of %s", o, began)
+	}
+}
+
+func TestPartialOutageEndsSoonAfterItsLastFailure(t *testing.T) {
+	s := newShop()
+	s.serve(3*time.Minute, steady(6, 3))
+	s.serve(30*time.Second, steady(6, 0))
+	if s.reason() == "" {
+		t.Error("36 served requests have ended the outage")
+	}
+	s.serve(10*time.Second, steady(6, 0))
+	if reason := s.reason(); reason != "" {
+		t.Errorf("the outage continues: %s", reason)
+	}
+}

@@ -35,6 +35,8 @@ type Outage struct {
 	Began time.Time `json:"began"`
 	// ServedAt is when the last requests before Began arrived. It is equal to Began if that is unknown.
 	ServedAt time.Time `json:"served_at"`
+	// Hangs is set if most of the failed requests got no response.
+	Hangs bool `json:"hangs,omitempty"`
 }
 
 // OutageOf returns the outage that a fault records.
@@ -44,6 +46,8 @@ func OutageOf(f cluster.ServingFault) *Outage {
 
 // IsPartial reports whether most requests have been served throughout the outage.
 func (o *Outage) IsPartial() bool { return o.FailedPercent <= 50 }
+
+func (o *Outage) failedShare() float64 { return float64(o.FailedPercent) / 100 }
 
 // MissingReplica describes a service whose routes have lost their last ready replica.
 type MissingReplica struct {
@@ -102,7 +106,8 @@ func (w *outageWatch) update(rollout *cluster.Rollout, bad []BadReplica, now tim
 	case v != nil:
 		w.prolong(code, v)
 	case w.outage == nil:
-	case w.history.hasRecovered(w.recoverySpan(), float64(w.outage.FailedPercent)/100, now):
+	case w.history.hasRecovered(w.recoverySpan(), w.outage.failedShare(), now),
+		w.history.hasStopped(w.outage.failedShare(), now):
 		w.end()
 	case now.Sub(w.failedAt) >= quietTimeout:
 		if !w.servedAt.After(w.failedAt) {
@@ -129,6 +134,11 @@ func (w *outageWatch) cause(bad []BadReplica, now time.Time) (cluster.ReasonCode
 	}
 	if risen := w.history.haveRisen(now); risen != nil {
 		return CodeFailing, risen
+	}
+	if w.outage == nil && w.interrupted != nil && now.Sub(w.interruptedAt) < 2*relapsePeriod {
+		if relapse := w.history.continues(w.interrupted.failedShare()); relapse != nil {
+			return CodeFailing, relapse
+		}
 	}
 	if len(bad) > 0 {
 		return codeBadReplica, &verdict{since: now, servedAt: now, counts: sum(w.history.recent(now))}
@@ -222,11 +232,14 @@ func (w *outageWatch) describe(service string, bad []BadReplica) string {
 	return reason
 }
 
+// isHanging reports whether most of the failed requests got no response.
+func (c Counts) isHanging() bool { return 2*c.allErrors() < c.failed() }
+
 // describeFailures says how most of the failed requests have failed. Older nodes report no status codes.
 func describeFailures(c Counts, f Failures) string {
 	statuses := byFrequency(f.Statuses)
 	switch {
-	case 2*c.allErrors() < c.failed():
+	case c.isHanging():
 		return "without a response"
 	case len(statuses) == 0:
 		return "with a server error"
