@@ -64,6 +64,11 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 		fault.Step = nodeStep(node)
 	}
 	steps := []status.Step{fault.Step}
+	if o.Hangs && node == "" {
+		fault.Step = status.Step{Text: "To restart the service",
+			Command: "jaco audit review " + d.DisplayName() + "/" + service + " --restart --sign"}
+		steps = append(steps, fault.Step)
+	}
 	release := f.releaseBefore(d.Name, o)
 	isStarting := o.Code == traffic.CodeNoEndpoint && f.isStarting(d, service)
 	if node != "" || isStarting && d.Revision == d.Target { // the release has served, and something else has stopped it
@@ -73,6 +78,9 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 		fault.Reason += "; service " + database + " has no healthy replica"
 		release = nil
 	}
+	if full := f.nodeWithFullDisk(d); full != "" {
+		fault.Reason += "; the disk of node " + full + " is full, or nearly full"
+	}
 	if release != nil {
 		fault.Reason += "; this began after release " + release.Revision.Short()
 	}
@@ -80,7 +88,7 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 	case failed != nil && slices.Contains(failed.services, service):
 		fault.Reason += "; neither the new nor the old image runs"
 		steps = append(steps, failed.step)
-	case isStarting:
+	case isStarting && node == "":
 		fault.Reason += "; a new replica is still starting"
 	case slices.Contains(d.KeptServices, service):
 		steps = append(steps, f.downgradeOfKept(d, service))
@@ -100,9 +108,21 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 
 // failedNode returns a node that has failed with a replica of the deployment, or "".
 func (f *outageFinder) failedNode(d *status.Deployment) string {
+	return f.findNode(d, func(n cluster.Node) bool { return !n.TakesTraffic() })
+}
+
+// nodeWithFullDisk returns a node that has a replica of the deployment, and little or no disk space. It returns "" if
+// there is no such node.
+func (f *outageFinder) nodeWithFullDisk(d *status.Deployment) string {
+	return f.findNode(d, func(n cluster.Node) bool {
+		return n.Cause == cluster.NodeDiskFull || n.Cause == cluster.NodeDiskLow
+	})
+}
+
+func (f *outageFinder) findNode(d *status.Deployment, matches func(cluster.Node) bool) string {
 	for i := range d.Services {
 		for _, r := range d.Services[i].Replicas {
-			if n, known := f.snapshot.Node(r.Node); known && !n.TakesTraffic() {
+			if n, known := f.snapshot.Node(r.Node); known && matches(n) {
 				return r.Node
 			}
 		}
@@ -151,7 +171,8 @@ func (f *outageFinder) isRolledBack(deployment string) bool {
 }
 
 // releaseBefore returns the release shortly after which an outage began, or nil. A revision that runs the same as its
-// predecessor is no release, and neither is a held revision, or the first.
+// predecessor is no release, and neither is a held revision, or the first. No release is returned after a repair,
+// because the advice would undo that repair.
 func (f *outageFinder) releaseBefore(deployment string, o *traffic.Outage) *verified.Accepted {
 	if f.view == nil {
 		return nil
@@ -160,6 +181,9 @@ func (f *outageFinder) releaseBefore(deployment string, o *traffic.Outage) *veri
 	for a := f.view.Deployments[deployment]; a != nil && a.Previous != nil; a = a.Previous {
 		claim, _ := f.snapshot.Claim(a.Claim)
 		isCompiled := a.Desired != nil && a.Previous.Desired != nil
+		if isCompiled && isRepair(a, recorded) {
+			return nil
+		}
 		hasStarted := !claim.Time.After(o.Began) && a.State(recorded) != verified.Held
 		if !isCompiled || !hasStarted || verified.RunsTheSame(a.Previous.Desired, a.Desired) {
 			continue
@@ -174,6 +198,22 @@ func (f *outageFinder) releaseBefore(deployment string, o *traffic.Outage) *veri
 		return a
 	}
 	return nil
+}
+
+// isRepair reports whether revision a restores a volume, or reverts a revision that has failed or was withdrawn.
+func isRepair(a *verified.Accepted, recorded cluster.DeploymentStatus) bool {
+	if restoresVolume(a.Previous.Desired, a.Desired) {
+		return true
+	}
+	if a.Previous.Revision == recorded.Converged || slices.Contains(recorded.Releases, a.Previous.Revision) {
+		return false
+	}
+	for earlier := a.Previous; earlier != nil && earlier.Desired != nil; earlier = earlier.Previous {
+		if verified.RunsTheSame(earlier.Desired, a.Desired) {
+			return earlier != a.Previous
+		}
+	}
+	return false
 }
 
 // downgradeOfKept returns the step for a failing service that the rollback in force has left on its new image.

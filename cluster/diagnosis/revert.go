@@ -7,6 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // RevertSteps returns the step that undoes the newest revision a in git, after it has failed or was withdrawn. There is
@@ -35,9 +36,8 @@ func RevertSteps(v *verified.View, a *verified.Accepted, recorded cluster.Deploy
 }
 
 // revertTo returns the revert from the newest revision a to an earlier revision. It is not safe if it would give
-// another
-// environment shared files that this environment has never accepted, such as a change that only a staging signer
-// approved.
+// another environment shared files that this environment has never accepted, such as a change that only a staging
+// signer approved.
 func revertTo(v *verified.View, a, target *verified.Accepted) (_ status.Revert, isSafe bool) {
 	revert := status.Revert{Folder: cmp.Or(a.Folder, a.Name), Environment: a.Environment, To: target.Revision}
 	if hasMoved := a.Environment != target.Environment; hasMoved {
@@ -55,4 +55,11 @@ func hasAccepted(a, other *verified.Accepted) bool {
 		a = a.Previous
 	}
 	return a != nil
+}
+
+// restoresVolume reports whether a volume of the revision was has another restore in the revision is.
+func restoresVolume(was, is *desired.Deployment) bool {
+	return slices.ContainsFunc(is.Volumes, func(v desired.Volume) bool {
+		return v.Restores() && was.Volume(v.Name) != nil && was.EngineVolume(v.Name) != is.EngineVolume(v.Name)
+	})
 }

@@ -349,9 +349,16 @@ func renderReplicas(out io.Writer, d *status.Deployment, service string, wide bo
 	return t.Flush()
 }
 
+// keepsOutage reports whether a deployment's default rollback leaves its failing service unchanged.
+func keepsOutage(d *status.Deployment) bool {
+	release, _ := d.Rollback.Release(d.Rollback.Revision)
+	return d.Outage() != nil && slices.Contains(release.Kept, d.Outage().Object)
+}
+
 // renderNextCommands prints the command that rolls a deployment back or, for a service, the commands that open a shell.
 func renderNextCommands(out io.Writer, d *status.Deployment, service string) {
-	if service == "" && d.Rollback != nil && d.Rollback.Command != "" && d.Blocker() == nil {
+	canRollBack := d.Rollback != nil && d.Rollback.Command != "" && d.Blocker() == nil
+	if service == "" && canRollBack && !keepsOutage(d) {
 		step := d.Rollback.Step("To return to revision "+terminal.ShortID(d.Rollback.Revision), d.Rollback.Revision, d.Rollback.Command)
 		fmt.Fprintf(out, "\n%s\n", terminal.Sanitize(step.String()))
 	}
