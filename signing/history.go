@@ -166,6 +166,13 @@ func refuse(reason Reason, format string, args ...any) error {
 	return &refusalError{reason: reason, detail: fmt.Sprintf(format, args...)}
 }
 
+// IsRevoked reports whether an error of Trust.SignerOf means that the key is revoked, or suspended until its
+// revocation is approved.
+func IsRevoked(err error) bool {
+	var r *refusalError
+	return errors.As(err, &r) && r.reason == ReasonRevoked
+}
+
 // blame converts an error from reading or verifying a commit into a refusal of that commit. Two
 // kinds of errors are returned unchanged: a refusal that already names a commit, and an error that
 // is not a fault in the history, such as a missing object.

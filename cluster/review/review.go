@@ -46,6 +46,8 @@ type Commit struct {
 	Subject string       `json:"subject"`
 	Signer  string       `json:"signer"`  // "" if the signature does not count
 	Problem string       `json:"problem"` // why the signature does not count
+	// IsRevoked is set if a revoked key has signed the commit.
+	IsRevoked bool `json:"-"`
 }
 
 // Change is one changed setting.
@@ -152,8 +154,12 @@ func (r *Review) addCommits(c *signing.Comparison, trust *signing.Trust, now tim
 		entry := Commit{ID: id, Subject: commit.Subject()}
 		if who, err := trust.SignerOf(commit, now); err != nil {
 			entry.Problem = err.Error()
+			entry.IsRevoked = signing.IsRevoked(err)
 		} else {
 			entry.Signer = who.Signer
+		}
+		if entry.IsRevoked {
+			r.Dangers = append(r.Dangers, "commit "+id.Short()+" is signed with a revoked key, which may be stolen")
 		}
 		if commit.SetsRollbackFloor() {
 			r.Dangers = append(r.Dangers, "commit "+id.Short()+" is a rollback floor, so no rollback can undo this change")

@@ -83,6 +83,7 @@ type inbox struct {
 	session *reviewSession
 	// wasOffered is set once something was shown, and wasSigned once the person has signed something.
 	wasOffered, wasSigned bool
+	wasSkipped            bool        // a change of a revoked key was left out
 	approved              []reviewTag // the changes and releases that the person has approved
 }
 
@@ -104,7 +105,7 @@ func (b *inbox) review(ctx context.Context) error {
 		switch {
 		case b.wasOffered && !b.wasSigned:
 			return errNotSigned
-		case !b.wasOffered && !hasRequests:
+		case !b.wasOffered && !b.wasSkipped && !hasRequests:
 			fmt.Fprintln(s.out, "Nothing to approve. `jaco status sync` shows the state of the repository.")
 		}
 		s.printWaiting(b.approved)
@@ -119,6 +120,9 @@ func (b *inbox) reviewChanges(ctx context.Context, client *rpc.Client, r *cluste
 		return err
 	}
 	groups = slices.DeleteFunc(groups, b.skipSigned)
+	if r.unit == "" {
+		groups = slices.DeleteFunc(groups, b.skipRevoked)
+	}
 	if len(groups) == 0 {
 		return nil
 	}
@@ -147,6 +151,28 @@ func (b *inbox) skipSigned(g reviewGroup) bool {
 			awaitedSigner(waiting))
 	}
 	return len(g.tags) > 0
+}
+
+// skipRevoked reports whether a revoked key has signed a part of a waiting change, and prints advice if so. A person
+// who has come to approve the revocation must not be asked for the thief's change.
+func (b *inbox) skipRevoked(g reviewGroup) bool {
+	if g.unit == "" || len(g.tags) == 0 || g.unit == signing.TrustUnit {
+		return false
+	}
+	for _, section := range g.sections {
+		for _, commit := range section.Commits {
+			if !commit.IsRevoked {
+				continue
+			}
+			b.wasSkipped = true
+			fmt.Fprintf(b.session.out, "The change of %s is skipped, because a revoked key has signed commit %s.\n"+
+				"  To undo that commit, run: git revert --no-commit %[2]s && %s\n"+
+				"  To review the change anyway, run: jaco audit review %s --sign\n",
+				scopesOf(g.tags), commit.ID.Short(), status.SignEditsCommand(""), g.tags[0].scope)
+			return true
+		}
+	}
+	return false
 }
 
 func (b *inbox) reviewReleases(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {

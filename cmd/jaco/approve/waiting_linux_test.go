@@ -92,3 +92,21 @@ func TestStagingSignerCannotApproveProduction(t *testing.T) {
 		})
 	}
 }
+
+func TestListSkipsTheChangeOfAStolenKey(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(2), "prod", "staging")
+	m.As("carol").Edit(clitest.ShopFile, "s/a0/a1/").Push()
+	fingerprint := strings.Fields(m.Sh("ssh-keygen -lf " + m.PublicKeyFile("carol")))[1]
+	m.As("root").Sh(`echo 'revoked: [{key: "` + fingerprint + `", compromised: true}]' >> trust.yaml`)
+	wantParts(t, m.Type(signEdits), "is in force", "!error")
+
+	out := m.As("bob").Type("audit review --sign")
+	wantParts(t, out, "The change of shop@prod, shop@staging is skipped", "![y/N]", "!Nothing to approve")
+	wantParts(t, m.Run("", "audit review shop@prod"), "is signed with a revoked key")
+
+	_, undo, _ := strings.Cut(out, "To undo that commit, run: ")
+	revert, review, _ := strings.Cut(strings.Split(undo, "\n")[0], " && jaco ")
+	m.Sh(revert)
+	wantParts(t, m.Type(review), "Pushed", "!error")
+	m.WantWaiting()
+}
