@@ -220,7 +220,8 @@ func TestAbandoned(t *testing.T) {
 	}
 }
 
-// TestWorkerPriority checks that a worker runs with the lowest CPU and I/O priority.
+// TestWorkerPriority checks that a worker runs with the lowest CPU and I/O priority, and that the kernel kills
+// it before a service.
 func TestWorkerPriority(t *testing.T) {
 	t.Parallel()
 	answers, theirs, err := os.Pipe()
@@ -244,6 +245,11 @@ func TestWorkerPriority(t *testing.T) {
 	disk, _, errno := unix.Syscall(unix.SYS_IOPRIO_GET, who, uintptr(command.Process.Pid), 0)
 	if errno != 0 || priority != lowest || disk != ioprioIdle {
 		t.Errorf("priority %d, want %d; for the disk %#x %v, want %#x", priority, lowest, disk, errno, ioprioIdle)
+	}
+	score, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", command.Process.Pid))
+	must(t, err)
+	if string(score) != "500\n" {
+		t.Errorf("oom_score_adj is %q, want 500", score)
 	}
 	must(t, stdin.Close())
 	if err := command.Wait(); err == nil {

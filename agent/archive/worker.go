@@ -27,6 +27,9 @@ const (
 	// ioprioIdle is the idle I/O scheduling class of ioprio_set(2).
 	ioprioIdle     = 3 << 13
 	ioprioWhoGroup = 2 // IOPRIO_WHO_PGRP
+	// oomScore is the worker's oom_score_adj. The kernel kills the worker before a service of a similar size, but
+	// after a preview.
+	oomScore = "500"
 )
 
 // errAbandoned cancels a worker whose client has gone.
@@ -74,8 +77,11 @@ func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield fun
 	return nil
 }
 
-// lowerPriority gives the process group the lowest CPU and I/O priority.
+// lowerPriority gives the process group the lowest CPU and I/O priority. It also gives up the protection from
+// out-of-memory kills that the process has inherited from jacod.
 func lowerPriority() error {
+	// A sandbox may refuse the write, which must not prevent backups.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte(oomScore), 0)
 	if err := unix.Setpriority(unix.PRIO_PGRP, 0, 19); err != nil {
 		return fmt.Errorf("lower the priority: %w", err)
 	}
