@@ -30,8 +30,8 @@ func TestContainerSpecFollowsTheComposeFile(t *testing.T) {
 
 func TestPreviewYieldsToProduction(t *testing.T) {
 	for settings, want := range map[string]desired.Resources{
-		"": {OOMScoreAdj: 1000, CPUShares: 64, PidsLimit: 2048},
-		"oom_score_adj: 10, cpu_shares: 4096, mem_reservation: 1g, pids_limit: -1": {OOMScoreAdj: 1000, CPUShares: 64, PidsLimit: 2048},
+		"": {OOMScoreAdj: 1000, CPUShares: 64, PidsLimit: 1024},
+		"oom_score_adj: 10, cpu_shares: 4096, mem_reservation: 1g, pids_limit: -1": {OOMScoreAdj: 1000, CPUShares: 64, PidsLimit: 1024},
 		"cpu_shares: 2, mem_limit: 1g, pids_limit: 5000":                           {OOMScoreAdj: 1000, CPUShares: 2, PidsLimit: 5000, MemoryLimit: 1 << 30},
 	} {
 		d, err := desired.Compile(fstest.MapFS{"compose.yaml": {Data: []byte("services: {app: {image: app, " + settings + "}}")}}, "shop", "deployments/shop")
