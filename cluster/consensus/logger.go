@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -118,20 +119,28 @@ func (l *logger) Info(msg string, args ...any) {
 // level. That case is normal in a healthy cluster: a commit notification can overtake its entries
 // (see gatedPipeline.sendCommit), and the leader sends the missing entries anyway.
 func (l *logger) Warn(msg string, args ...any) {
-	if msg == "failed to get previous log" && slices.ContainsFunc(args, isLogNotFound) {
+	if msg == "failed to get previous log" && hasError(args, raft.ErrLogNotFound) {
 		l.Debug(msg, args...)
 		return
 	}
 	l.logLimited(l.out.Warn, msg, attributes(args))
 }
 
-func isLogNotFound(value any) bool {
-	err, ok := value.(error)
-	return ok && errors.Is(err, raft.ErrLogNotFound)
+// hasError reports whether one of a message's arguments is the target error.
+func hasError(args []any, target error) bool {
+	return slices.ContainsFunc(args, func(value any) bool {
+		err, ok := value.(error)
+		return ok && errors.Is(err, target)
+	})
 }
 
-// Error implements hclog.Logger.
+// Error implements hclog.Logger. It demotes raft's error about a closed listener to debug level, because a
+// clean shutdown closes the node's port before raft stops.
 func (l *logger) Error(msg string, args ...any) {
+	if msg == "failed to accept connection" && hasError(args, net.ErrClosed) {
+		l.Debug(msg, args...)
+		return
+	}
 	l.logLimited(l.out.Error, msg, attributes(args))
 }
 

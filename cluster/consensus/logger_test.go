@@ -3,6 +3,7 @@ package consensus
 import (
 	"bytes"
 	"log/slog"
+	"net"
 	"strings"
 	"syscall"
 	"testing"
@@ -34,6 +35,8 @@ func TestLogger(t *testing.T) {
 	l.Log(hclog.NoLevel, "seven")
 	l.Warn("failed to get previous log", "error", raft.ErrLogNotFound)
 	l.Warn("failed to get previous log", "error", syscall.EIO)
+	l.Error("failed to accept connection", "error", net.ErrClosed)
+	l.Error("failed to accept connection", "error", syscall.EMFILE)
 	want := `level=DEBUG msg=one
 level=DEBUG msg=two key=1
 level=INFO msg=three servers="2 of 3"
@@ -43,6 +46,8 @@ level=WARN msg=six peer=node-2 component=a.b
 level=DEBUG msg=seven
 level=DEBUG msg="failed to get previous log" error="log not found"
 level=WARN msg="failed to get previous log" error="input/output error"
+level=DEBUG msg="failed to accept connection" error="use of closed network connection"
+level=ERROR msg="failed to accept connection" error="too many open files"
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Error(diff)
