@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -113,6 +114,9 @@ func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 		viewHolders(view, record, trust)
 		view.BlockingPromotions = blockingPromotions(record, trust)
 		list, err = trust.Reapprovals(v.config.Objects, outdatedPart(view, record.Position), options)
+	}
+	if record.Claim == 0 && errors.Is(err, signing.ErrNotFound) {
+		return // the anchor's objects arrive with the first claim
 	}
 	if err != nil {
 		v.config.Logger.Warn("cannot list the units that need a new approval", "error", err)
