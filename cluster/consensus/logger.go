@@ -115,10 +115,15 @@ func (l *logger) Info(msg string, args ...any) {
 	l.out.Info(msg, attributes(args)...) //nolint:sloglint // the message is raft's own
 }
 
-// Warn implements hclog.Logger. It demotes raft's warning about a missing previous entry to debug
-// level. That case is normal in a healthy cluster: a commit notification can overtake its entries
-// (see gatedPipeline.sendCommit), and the leader sends the missing entries anyway.
+// Warn implements hclog.Logger. It demotes two warnings that are normal in a healthy cluster:
+//   - A node starts an election without having lost a leader, as a single node does at every start.
+//   - The previous entry is missing. A commit notification can overtake its entries (see
+//     gatedPipeline.sendCommit), and the leader sends the missing entries anyway.
 func (l *logger) Warn(msg string, args ...any) {
+	if msg == "heartbeat timeout reached, starting election" && slices.Contains(args, any(raft.ServerID(""))) {
+		l.Info(msg, args...)
+		return
+	}
 	if msg == "failed to get previous log" && hasError(args, raft.ErrLogNotFound) {
 		l.Debug(msg, args...)
 		return
@@ -134,10 +139,11 @@ func hasError(args []any, target error) bool {
 	})
 }
 
-// Error implements hclog.Logger. It demotes raft's error about a closed listener to debug level, because a
-// clean shutdown closes the node's port before raft stops.
+// Error implements hclog.Logger. It demotes raft's errors about a closed listener or incoming connection to debug
+// level, because a clean shutdown closes both before raft stops.
 func (l *logger) Error(msg string, args ...any) {
-	if msg == "failed to accept connection" && hasError(args, net.ErrClosed) {
+	isIncoming := msg == "failed to accept connection" || msg == "failed to decode incoming command"
+	if isIncoming && hasError(args, net.ErrClosed) {
 		l.Debug(msg, args...)
 		return
 	}

@@ -36,7 +36,10 @@ func TestLogger(t *testing.T) {
 	l.Warn("failed to get previous log", "error", raft.ErrLogNotFound)
 	l.Warn("failed to get previous log", "error", syscall.EIO)
 	l.Error("failed to accept connection", "error", net.ErrClosed)
+	l.Error("failed to decode incoming command", "error", &net.OpError{Op: "read", Err: net.ErrClosed})
 	l.Error("failed to accept connection", "error", syscall.EMFILE)
+	l.Warn("heartbeat timeout reached, starting election", "last-leader-id", raft.ServerID(""))
+	l.Warn("heartbeat timeout reached, starting election", "last-leader-id", raft.ServerID("node-2"))
 	want := `level=DEBUG msg=one
 level=DEBUG msg=two key=1
 level=INFO msg=three servers="2 of 3"
@@ -47,7 +50,10 @@ level=DEBUG msg=seven
 level=DEBUG msg="failed to get previous log" error="log not found"
 level=WARN msg="failed to get previous log" error="input/output error"
 level=DEBUG msg="failed to accept connection" error="use of closed network connection"
+level=DEBUG msg="failed to decode incoming command" error="read: use of closed network connection"
 level=ERROR msg="failed to accept connection" error="too many open files"
+level=INFO msg="heartbeat timeout reached, starting election" last-leader-id=""
+level=WARN msg="heartbeat timeout reached, starting election" last-leader-id=node-2
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Error(diff)
