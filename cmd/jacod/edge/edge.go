@@ -47,6 +47,8 @@ type process struct {
 	link         *rpc.StorageLink
 	certificates *storage.Storage
 	ingress      *nodeIngress
+	// isUpgrade is true if this process has replaced another version and inherited its ports.
+	isUpgrade bool
 }
 
 var _ rpc.EdgeHandler = (*process)(nil)
@@ -98,7 +100,8 @@ func Run(ctx context.Context, config config.Config, logger *slog.Logger) (err er
 	if err := e.resume(ctx); err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	if inherited[lockName] == nil { // an upgrade hands over the lock, and misses no change
+	e.isUpgrade = inherited[lockName] != nil
+	if !e.isUpgrade { // an upgrade misses no change
 		e.ingress.server.Readiness().MarkStale()
 	}
 	return e.serve(ctx, listener, config.Edge.Socket)
@@ -176,6 +179,9 @@ func (e *process) serve(ending context.Context, listener net.Listener, socket st
 		ctx, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
 		defer context.AfterFunc(ending, func() { stop(context.Cause(ending)) })()
+		if e.isUpgrade {
+			awaitTunnels(ctx, e.mesh)
+		}
 		return e.ingress.run(ctx)
 	})
 	if err := host.Notify(ctx, "READY=1"); err != nil {

@@ -11,11 +11,14 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	"github.com/jaco-sh/jaco/mesh"
 	"github.com/jaco-sh/jaco/mesh/dns"
+	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
 const (
@@ -30,6 +33,8 @@ const (
 	// The name of a DNS socket in inheritEnv is one of these prefixes and the listener's address.
 	dnsUDPPrefix = "dns-udp:"
 	dnsTCPPrefix = "dns-tcp:"
+	// tunnelTimeout limits awaitTunnels, so that a broken mesh does not block the routes to this node's replicas.
+	tunnelTimeout = 5 * time.Second
 )
 
 // replaced reports whether ctx was canceled in order to exec another version.
@@ -94,4 +99,25 @@ func portsOf(files map[string]*os.File) map[uint16]*os.File {
 		}
 	}
 	return ports
+}
+
+// awaitTunnels waits until the mesh has set up WireGuard. A userspace interface ends with the previous version's
+// process, and without it every request for a replica on another node fails. Meanwhile, new connections wait in the
+// inherited sockets.
+func awaitTunnels(ctx context.Context, m *mesh.Mesh) {
+	ctx, cancel := context.WithTimeout(ctx, tunnelTimeout)
+	defer cancel()
+	for {
+		changed := m.Changed()
+		report := m.Report()
+		isSetUp := report.Firewall.Ready && report.Problem == ""
+		if isSetUp || report.Mode == string(wireguard.Kernel) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
 }

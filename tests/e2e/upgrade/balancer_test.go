@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -33,6 +32,7 @@ const (
 // that are in rotation. Each request uses a new connection and is not retried.
 type balancer struct {
 	lan     rig.NetNS
+	target  string // the host and path to request
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
@@ -41,13 +41,19 @@ type balancer struct {
 	turn     int
 	busy     map[*rig.Node]int // requests in flight
 	asked    int
-	failures []string
+	failures []failure
 }
 
-// startBalancer starts sending requests to members. It stops when end is called or the test ends.
-func startBalancer(t *testing.T, lan rig.NetNS, members []stage.Member) *balancer {
+// failure is a failed request of a balancer.
+type failure struct {
+	took time.Duration
+	text string
+}
+
+// startBalancer starts sending requests for host to members. It stops when end is called or the test ends.
+func startBalancer(t *testing.T, lan rig.NetNS, members []stage.Member, host string) *balancer {
 	ctx, stop := context.WithCancel(t.Context())
-	b := &balancer{lan: lan, stop: stop, busy: map[*rig.Node]int{}}
+	b := &balancer{lan: lan, target: host + "/", stop: stop, busy: map[*rig.Node]int{}}
 	for _, m := range members {
 		b.join(m)
 	}
@@ -83,8 +89,17 @@ func (b *balancer) lostNothing(t *testing.T) {
 	b.end()
 	t.Logf("external client: %d requests, %d failed", b.asked, len(b.failures))
 	if len(b.failures) > 0 || b.asked == 0 {
-		t.Errorf("%d of %d external requests failed:\n%s", len(b.failures), b.asked, strings.Join(b.failures[:min(len(b.failures), 20)], "\n"))
+		t.Errorf("%d of %d external requests for %s failed", len(b.failures), b.asked, b.target)
 	}
+	for _, f := range b.failures[:min(len(b.failures), 20)] {
+		t.Error(f.text)
+	}
+}
+
+// ignoreTimeouts stops the clients, and forgets the failures that took at least the given time.
+func (b *balancer) ignoreTimeouts(timeout time.Duration) {
+	b.end()
+	b.failures = slices.DeleteFunc(b.failures, func(f failure) bool { return f.took >= timeout })
 }
 
 func (b *balancer) join(m stage.Member) {
@@ -120,12 +135,14 @@ func (b *balancer) ask(ctx context.Context) {
 	defer b.mu.Unlock()
 	b.busy[node]--
 	if b.asked++; err != nil {
-		b.failures = append(b.failures, fmt.Sprintf("%s, asked at %s for %s: %v", node.Name, began.Format(time.StampMilli), time.Since(began).Round(time.Millisecond), err))
+		took := time.Since(began).Round(time.Millisecond)
+		text := fmt.Sprintf("%s, asked at %s for %s: %v", node.Name, began.Format(time.StampMilli), took, err)
+		b.failures = append(b.failures, failure{took: took, text: text})
 	}
 }
 
 func (b *balancer) request(ctx context.Context, node *rig.Node) error {
-	code, text, err := get(ctx, b.lan, node, domain+"/")
+	code, text, err := get(ctx, b.lan, node, b.target)
 	if err == nil && code != http.StatusOK {
 		return fmt.Errorf("status %d: %.200q", code, text)
 	}

@@ -72,7 +72,7 @@ func (f *rolling) checkNoDowntime(extra string, change func()) {
 	f.Deploy(f.shop(extra))
 	f.Settle(settleTime)
 	running := f.Started("shop")
-	f.balancer = startBalancer(f.t, f.Rig.LAN.NetNS, f.Members())
+	f.balancer = startBalancer(f.t, f.Rig.LAN.NetNS, f.Members(), domain)
 
 	change()
 	f.Settle(settleTime)

@@ -38,6 +38,11 @@ const (
 	// upgradeTime is the timeout for upgrading three nodes, each with a trial period of almost a
 	// minute.
 	upgradeTime = 8 * time.Minute
+	// singleRoute leads to a service with one replica, so two of the three nodes need the mesh to serve it.
+	singleRoute  = "  - {domain: " + singleDomain + ", tls: off, service: single, port: 8080}\n"
+	singleDomain = "single.example.com"
+	// connectTimeout is how long the ingress waits for a replica to accept a connection.
+	connectTimeout = 2 * time.Second
 	// broken is a fake jacod that passes the version checks but fails to start.
 	broken = `#!/bin/sh
 case "$*" in
@@ -57,14 +62,16 @@ func TestUpgrade(t *testing.T) {
 	c.Deploy(map[string]string{stage.Path("shop"): stage.PeerCompose(
 		stage.Peers{Name: "web", Replicas: 3, Networks: []string{"front"}, Check: 5 * time.Second},
 		stage.Peers{Name: "client", Replicas: 3, Networks: []string{"front"}},
-	), routesFile: routes})
+		stage.Peers{Name: "single", Replicas: 1, Networks: []string{"front"}},
+	), routesFile: routes + singleRoute})
 	c.Settle(settleTime)
 	c.MeshReady(settleTime)
 	running := c.Started("shop")
 	program := rig.Must[[]byte](t)(os.ReadFile(rig.Must[string](t)(rig.Bin("jacod-new"))))
 	base := serve(t, c, map[string][]byte{"/v1.1.0/jacod-" + runtime.GOARCH: program, "/v1.2.0/jacod-" + runtime.GOARCH: []byte(broken)})
 
-	outside := startBalancer(t, c.Rig.LAN.NetNS, c.Members())
+	outside := startBalancer(t, c.Rig.LAN.NetNS, c.Members(), domain)
+	single := startBalancer(t, c.Rig.LAN.NetNS, c.Members(), singleDomain)
 	all := reach.StartCrowd(t.Context(), "web", false, stage.PeersOf(c.Endpoints(), "shop", "client")...)
 	c.Commit(map[string]string{"cluster.yaml": clusterFile(base, "v1.1.0", program)})
 	c.Push()
@@ -97,6 +104,8 @@ func TestUpgrade(t *testing.T) {
 	}, c)
 
 	outside.lostNothing(t)
+	single.ignoreTimeouts(connectTimeout) // on a busy machine, the edge of the replica's node can take longer to start
+	single.lostNothing(t)
 	asked, failures := all.End()
 	// Without kernel WireGuard, a node cannot reach the other nodes while its edge restarts.
 	failures = slices.DeleteFunc(failures, func(text string) bool { return strings.HasSuffix(text, "no route to host") })
