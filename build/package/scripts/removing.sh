@@ -9,4 +9,8 @@ esac
 [ -d /run/systemd/system ] || exit 0
 systemctl stop jacod jacod-edge || true
 if [ -z "$keep" ]; then systemctl disable --quiet jacod jacod-edge || true; fi
-echo "jaco: containers keep running with the same firewall rules; see docs/start/install.md to remove them"
+cat <<'END'
+jaco: this node no longer serves routes or service names. Unless you have removed them, its containers,
+jaco: networks and firewall rules remain. To remove them, keep /var/lib/jaco, install the package again,
+jaco: and follow "Uninstall" in docs/start/install.md.
+END
