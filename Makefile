@@ -7,7 +7,7 @@ FIRST    := push rollouts dns refusals
 SECOND   := month chaos upgrade recover data teams isolation mesh engine delivery updates backups forged-leader \
 	cluster idle faults crash secrets ingress folders plan approvals attacks
 SUITES   := $(FIRST) $(SECOND)
-MORE     := dashboard everyday rig stage rotation badinput idle-cluster balancer drift certificates swarm postgres-ha monitoring host adoption reference forge commands
+MORE     := dashboard everyday rig stage rotation badinput idle-cluster balancer drift certificates swarm postgres-ha monitoring host adoption reference forge commands server
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
 # Debian release NEWER, which has a newer engine and Docker Compose 2. It repeats them again in Debian
 # testing, with the containerd image store and the userland proxy.
@@ -136,16 +136,12 @@ test-all: ## Run all unit tests and end-to-end suites in full (over two hours)
 	JACO_HISTORIES=100000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 3h ./tests/sim/histories
 	JACO_HISTORIES=20000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 1h ./tests/sim/approvals
 	$(MAKE) e2e SUITE='$(SUITES) $(MORE)'
-	$(MAKE) test-kernel test-engines
+	$(MAKE) test-engines
 
 .PHONY: test-engines
 test-engines: ## Run the suites that depend on the Docker version in newer Debian releases (ENGINE=name selects one)
 	$(SUDO) build/release.sh $(NEWER) go run ./tests/harness/rig/cmd/suite $(SHORT) $(ENGINE)
 	$(SUDO) build/release.sh testing env JACO_ENGINE_DEFAULTS=1 go run ./tests/harness/rig/cmd/suite $(SHORT) $(ENGINE)
-
-.PHONY: test-kernel
-test-kernel: ## Run the tests of kernel WireGuard in QEMU, if this machine's kernel lacks the driver
-	$(SUDO) build/kernel.sh $(NEWER)
 
 .PHONY: unit
 unit: ## Run all unit tests and simulations (SHORT=-short for fewer random cases)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Creates a root file system of a Debian release with the given packages, or adds the missing
-# packages to an existing one. It starts no services. build/release.sh, build/machine.sh and
-# build/kernel.sh call it. Run it as root.
+# packages to an existing one. It starts no services. build/release.sh, build/machine.sh,
+# build/server.sh and build/guest.sh call it. Run it as root.
 #
 #   build/root.sh RELEASE DIRECTORY PACKAGE …
 set -euo pipefail

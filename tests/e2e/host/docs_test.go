@@ -1,40 +1,20 @@
 package host
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/tests/harness/manual"
 )
 
 // documented returns the commands in the code blocks under a heading of a documentation page, in
 // order and without trailing comments. page is relative to the checkout at root.
 func documented(t *testing.T, root, page, heading string) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, page))
+	commands, err := manual.ReadCommands(filepath.Join(root, page), heading)
 	check(t, err)
-	_, section, found := strings.Cut(string(text), "\n"+heading+"\n")
-	if !found {
-		t.Fatalf("%s has no %q", page, heading)
-	}
-	section, _, _ = strings.Cut(section, "\n## ")
-	section, _, _ = strings.Cut(section, "\n### ")
-	var commands []string
-	for i, block := range strings.Split(section, "\n```\n") {
-		if i%2 == 0 {
-			continue
-		}
-		for line := range strings.Lines(block) {
-			command, _, _ := strings.Cut(line, "  #")
-			if command = strings.TrimSpace(command); command != "" {
-				commands = append(commands, command)
-			}
-		}
-	}
-	if len(commands) == 0 {
-		t.Fatalf("%s says no command below %q", page, heading)
-	}
 	return commands
 }
 

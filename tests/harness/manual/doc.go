@@ -1,3 +1,3 @@
-// Package manual reads the commands of the tutorial, and limits the length of its quick start. Suite host
-// runs the commands.
+// Package manual reads the commands of the tutorial and of other pages, and limits the length of the tutorial's
+// quick start. The suites host and server run the commands.
 package manual
