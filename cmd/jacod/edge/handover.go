@@ -101,9 +101,9 @@ func portsOf(files map[string]*os.File) map[uint16]*os.File {
 	return ports
 }
 
-// awaitTunnels waits until the mesh has set up WireGuard. A userspace interface ends with the previous version's
-// process, and without it every request for a replica on another node fails. Meanwhile, new connections wait in the
-// inherited sockets.
+// awaitTunnels waits until the mesh has set up WireGuard. The exec of a new version deletes a userspace interface, and
+// without the interface every request for a replica on another node fails. New connections queue in the inherited
+// sockets until the ingress starts.
 func awaitTunnels(ctx context.Context, m *mesh.Mesh) {
 	ctx, cancel := context.WithTimeout(ctx, tunnelTimeout)
 	defer cancel()
