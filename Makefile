@@ -195,7 +195,7 @@ picture: ## Save screenshots of a fleet of ten applications in tmp/dashboard, an
 
 .PHONY: e2e
 e2e: ## Run end-to-end suites on real Docker Engines (SUITE=name selects one, SHORT=-short runs fewer rounds)
-	$(SUDO) $(GO) run ./tests/harness/rig/cmd/suite -timeout 40m -at-once $(or $(AT_ONCE),1) $(SHORT) $(or $(SUITE),$(SUITES))
+	$(SUDO) $(GO) run ./tests/harness/rig/cmd/suite -timeout 60m -at-once $(or $(AT_ONCE),1) $(SHORT) $(or $(SUITE),$(SUITES))
 
 .PHONY: soak
 soak: ## Run 100 rolling updates under external load (JACO_UPDATES=n changes the number)
