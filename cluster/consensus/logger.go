@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -114,24 +115,38 @@ func (l *logger) Info(msg string, args ...any) {
 	l.out.Info(msg, attributes(args)...) //nolint:sloglint // the message is raft's own
 }
 
-// Warn implements hclog.Logger. It demotes raft's warning about a missing previous entry to debug
-// level. That case is normal in a healthy cluster: a commit notification can overtake its entries
-// (see gatedPipeline.sendCommit), and the leader sends the missing entries anyway.
+// Warn implements hclog.Logger. It demotes two warnings that are normal in a healthy cluster:
+//   - A node starts an election without having lost a leader, as a single node does at every start.
+//   - The previous entry is missing. A commit notification can overtake its entries (see
+//     gatedPipeline.sendCommit), and the leader sends the missing entries anyway.
 func (l *logger) Warn(msg string, args ...any) {
-	if msg == "failed to get previous log" && slices.ContainsFunc(args, isLogNotFound) {
+	if msg == "heartbeat timeout reached, starting election" && slices.Contains(args, any(raft.ServerID(""))) {
+		l.Info(msg, args...)
+		return
+	}
+	if msg == "failed to get previous log" && hasError(args, raft.ErrLogNotFound) {
 		l.Debug(msg, args...)
 		return
 	}
 	l.logLimited(l.out.Warn, msg, attributes(args))
 }
 
-func isLogNotFound(value any) bool {
-	err, ok := value.(error)
-	return ok && errors.Is(err, raft.ErrLogNotFound)
+// hasError reports whether one of a message's arguments is the target error.
+func hasError(args []any, target error) bool {
+	return slices.ContainsFunc(args, func(value any) bool {
+		err, ok := value.(error)
+		return ok && errors.Is(err, target)
+	})
 }
 
-// Error implements hclog.Logger.
+// Error implements hclog.Logger. It demotes raft's errors about a closed listener or incoming connection to debug
+// level, because a clean shutdown closes both before raft stops.
 func (l *logger) Error(msg string, args ...any) {
+	isIncoming := msg == "failed to accept connection" || msg == "failed to decode incoming command"
+	if isIncoming && hasError(args, net.ErrClosed) {
+		l.Debug(msg, args...)
+		return
+	}
 	l.logLimited(l.out.Error, msg, attributes(args))
 }
 
