@@ -83,6 +83,7 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 	}
 	if release != nil {
 		fault.Reason += "; this began after release " + release.Revision.Short()
+		fault.Release = release.Revision.String()
 	}
 	switch failed := findFailedReturn(f.snapshot, f.view, d); {
 	case failed != nil && slices.Contains(failed.services, service):

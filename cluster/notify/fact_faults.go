@@ -29,7 +29,8 @@ const (
 const noticeRecovered desired.NoticeKind = "recovered"
 
 // These constants are parts of the subject and value under which a fault is stored in the audit log (see fact.subject).
-// The subject is "fault/<deployment>/<kind>/<object>". The value of a release's fault also has the revision.
+// The subject is "fault/<deployment>/<kind>/<object>". The value of a release's fault, or of an outage, also has
+// the revision.
 const (
 	faultPrefix  = "fault/"
 	faultOpen    = "open"
@@ -37,8 +38,8 @@ const (
 	faultEnded   = "ended"
 )
 
-// openFaults holds, by deployment, the faults that were reported to a receiver, and whose end was not.
-type openFaults map[string]map[status.FaultID]bool
+// openFaults holds, by deployment, the last value of each fault that was reported to a receiver, and whose end was not.
+type openFaults map[string]map[status.FaultID]string
 
 // set records the value that was last sent for a subject. It ignores the subjects of other facts.
 func (o openFaults) set(subject, value string) {
@@ -50,9 +51,9 @@ func (o openFaults) set(subject, value string) {
 	kind, object, _ := strings.Cut(rest, "/")
 	id := status.FaultID{Kind: status.FaultKind(kind), Object: object}
 	if o[deployment] == nil {
-		o[deployment] = map[status.FaultID]bool{}
+		o[deployment] = map[status.FaultID]string{}
 	}
-	o[deployment][id] = true
+	o[deployment][id] = value
 	if value == faultEnded {
 		delete(o[deployment], id)
 	}
@@ -72,7 +73,7 @@ func faultFacts(in *input) (facts []fact) {
 		d := &in.status.Deployments[i]
 		delete(removed, d.Name)
 		for _, fault := range d.Faults {
-			facts = append(facts, alarmFact(d, fault))
+			facts = append(facts, alarmFact(d, fault, in.open[d.Name][fault.FaultID]))
 		}
 		for id := range in.open[d.Name] {
 			if !d.MayHave(id) {
@@ -94,7 +95,8 @@ func faultFacts(in *input) (facts []fact) {
 	return facts
 }
 
-func alarmFact(d *status.Deployment, fault status.Fault) fact {
+// alarmFact takes the value that was last sent for the fault, or "".
+func alarmFact(d *status.Deployment, fault status.Fault, sent string) fact {
 	f := fact{subject: faultSubject(d.Name, fault.FaultID), value: faultOpen, fault: fault.FaultID, delay: degradedDelay}
 	state := "is degraded"
 	switch fault.Kind {
@@ -105,6 +107,12 @@ func alarmFact(d *status.Deployment, fault status.Fault) fact {
 			f.value = faultPartial
 			state = "is degraded, and some clients are not served"
 		}
+		// A new release can break a service before the end of its last outage was reported.
+		_, revision, wasSent := strings.Cut(sent, " ")
+		if !wasSent || fault.Release == d.Target {
+			revision = d.Target
+		}
+		f.value += " " + revision
 	case status.FaultRelease:
 		f.value += " " + d.Target
 	case status.FaultRoutes:

@@ -60,7 +60,7 @@ func TestStoredKeys(t *testing.T) {
 		},
 		view:  &verified.View{Deployments: map[string]*verified.Accepted{"c": {Invalid: &verified.Invalid{Revision: signing.Hash{1}, Reason: text}}}},
 		nodes: []cluster.Node{{Name: "n4", State: cluster.NodeDown, Since: at, Reason: text}, {Name: "n5", State: cluster.NodeReady, Cause: cluster.NodeDiskLow}},
-		open:  openFaults{"b": {{Kind: status.FaultReplicas, Object: "db"}: true}},
+		open:  openFaults{"b": {{Kind: status.FaultReplicas, Object: "db"}: faultOpen}},
 		gap:   Gap{From: at},
 		drift: []cluster.RecordedEvent{{Number: 7}},
 	}

@@ -216,3 +216,16 @@ func TestForgottenVersionOffersThePatch(t *testing.T) {
 		t.Errorf("facts = %+v", facts)
 	}
 }
+
+func TestOutageIsSentAgainOnlyForANewerRelease(t *testing.T) {
+	outage := status.Fault{FaultID: status.FaultID{Kind: status.FaultOutage, Object: "web"}}
+	before := shop(revisionA, revisionA, status.HealthDegraded, "")
+	sent := alarmFact(&before, outage, "").value
+	after := shop(revisionB, revisionB, status.HealthDegraded, "")
+	for release, wantAgain := range map[string]bool{"": false, before.Target: false, after.Target: true} {
+		outage.Release = release
+		if again := alarmFact(&after, outage, sent).value != sent; again != wantAgain {
+			t.Errorf("an outage after the release %q is sent again: %t", release, again)
+		}
+	}
+}

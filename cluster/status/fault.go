@@ -10,6 +10,8 @@ type Fault struct {
 	Reason string `json:"reason"`
 	// Partial is set for an outage in which most requests have been served.
 	Partial bool `json:"partial,omitempty"`
+	// Release is the commit after which an outage began, if status names one.
+	Release string `json:"release,omitempty"`
 	// Step is what to do first.
 	Step Step `json:"step,omitzero"`
 }

@@ -40,7 +40,7 @@ const (
 	riseMargin      = 0.2
 	releaseMargin   = 0.05
 	// minRelapseErrors shows that a rollout has not repaired an outage, and expectedFailures that an outage has ended.
-	minRelapseErrors = 10
+	minRelapseErrors = 5
 	expectedFailures = 20
 
 	// maxAge is how long the requests of a quiet service count.
@@ -281,6 +281,13 @@ func (h *history) continues(outageShare float64) *verdict {
 		return nil
 	}
 	return &verdict{since: h.buckets[0].until, servedAt: h.buckets[0].until, counts: c}
+}
+
+// wasServedBefore reports whether requests were served, and none failed, in the pause before a time.
+func (h *history) wasServedBefore(at time.Time) bool {
+	earlier := history{buckets: h.buckets[:len(h.buckets)-len(h.since(at))]}
+	c := sum(earlier.within(pauseSpan, at))
+	return c.failed() == 0 && c.served() >= pauseSpan.requests
 }
 
 // restart forgets the requests of an outage that has ended.

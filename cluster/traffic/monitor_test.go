@@ -282,3 +282,19 @@ func TestPartialOutageEndsSoonAfterItsLastFailure(t *testing.T) {
 		t.Errorf("the outage continues: %s", reason)
 	}
 }
+
+func TestBadReleaseAfterARepairBeginsItsOwnOutage(t *testing.T) {
+	s := newShop()
+	s.serve(3*time.Minute, steady(5, 2))
+	s.serve(25*time.Second, steady(5, 0))
+	if s.reason() == "" {
+		t.Fatal("the first outage has already ended")
+	}
+	s.now = s.now.Add(time.Second)
+	s.release(2)
+	s.serve(time.Minute, steady(5, 5))
+	releasedAt := s.service.Rollout.StartedAt
+	if o := s.summary().Outage; o == nil || o.Began.Before(releasedAt) {
+		t.Errorf("the outage is %+v, want one that began after %s", o, releasedAt)
+	}
+}

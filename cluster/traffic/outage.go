@@ -95,6 +95,9 @@ func (w *outageWatch) update(rollout *cluster.Rollout, bad []BadReplica, now tim
 	if w.outage != nil && w.isRepaired(rollout, bad) {
 		w.interrupted = w.outage
 		w.interruptedAt = now
+		if rollout.StartedAt.After(w.outage.Since) && w.history.wasServedBefore(rollout.StartedAt) {
+			w.interrupted = nil // something else had repaired the service, so later failures are the rollout's own
+		}
 		w.end()
 	}
 	if w.notFound != nil && w.notFound.isConfirmed && now.Sub(w.notFound.last) >= quietTimeout {
