@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -24,10 +25,18 @@ func followRequest(ctx context.Context, client *rpc.Client, tag string, timeout 
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, cli.ErrTimeout)
 	defer cancel()
 	var last requestState
+	var reportUnreachable sync.Once
 	_, _, _ = client.Refresh(ctx, "") // otherwise the next poll finds the tag
 	err := client.WatchStatus(ctx, "", func(st *status.Status) error {
 		now, found := requestProgress(st, tag)
 		switch {
+		case !found && st.Sync.State == cluster.SyncUnreachable:
+			reportUnreachable.Do(func() {
+				fmt.Fprintln(out, "The tag waits, because the cluster cannot fetch the repository:")
+				terminal.Println(out, terminal.Sanitize(st.Sync.Reason), "  ")
+				fmt.Fprintln(out, "To see the remedy, run: jaco status sync")
+			})
+			return nil
 		case !found || st.Sync.Verifying:
 			return nil
 		case now.Approve != "":

@@ -44,7 +44,9 @@ type VerifyingNode struct {
 	Outdated []signing.Reapproval
 	Actions  map[string][]status.Action // by deployment
 	Adjust   func(*status.Deployment)   // if set, it changes the status of each deployment
-	Rollback *status.Deployment         // if set, the status of shop
+	// FetchProblem, if set, is why the node cannot fetch the repository.
+	FetchProblem string
+	Rollback     *status.Deployment // if set, the status of shop
 
 	deploys      bool              // each deployment reports that its rollout has succeeded
 	runsApproved bool              // each deployment reports that it runs its approved revision
@@ -116,6 +118,10 @@ func (n *VerifyingNode) Status() *status.Status {
 	st := &status.Status{
 		Cluster: status.Cluster{Environments: n.At.Environments, WarningDetails: n.Warnings},
 		Sync:    status.Sync{Branch: "main", Head: n.Tip.String(), Accepted: n.At.Commit.String(), Signers: []string{"alice"}},
+	}
+	if n.FetchProblem != "" {
+		st.Sync.State = cluster.SyncUnreachable
+		st.Sync.Reason = n.FetchProblem
 	}
 	st.HostPaths = n.HostPaths
 	for name, u := range n.At.Units {

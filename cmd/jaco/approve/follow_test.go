@@ -1,0 +1,40 @@
+package approve_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/clitest"
+)
+
+// interrupter collects output, and cancels the command once that output contains a text.
+type interrupter struct {
+	output strings.Builder
+	text   string
+	cancel context.CancelFunc
+}
+
+func (w *interrupter) Write(data []byte) (int, error) {
+	w.output.Write(data)
+	if strings.Contains(w.output.String(), w.text) {
+		w.cancel()
+	}
+	return len(data), nil
+}
+
+func TestRequestReportsThatTheClusterCannotFetch(t *testing.T) {
+	m := clitest.NewTeam(t, clitest.TeamRules(1))
+	m.Node.Services = []status.Service{{Name: "web", Revision: m.Node.Tip.String()}}
+	m.Node.FetchProblem = "authentication failed"
+	m.Serve()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	out := &interrupter{text: "jaco status sync", cancel: cancel}
+	args := strings.Fields("audit review shop/web --restart --sign --yes")
+	if err := m.As("alice").ExecuteContext(ctx, t, strings.NewReader(""), out, args); err == nil {
+		t.Error("the restart has succeeded")
+	}
+	wantParts(t, out.output.String(), "Pushed the tag", "cannot fetch the repository", "authentication failed")
+}
