@@ -118,9 +118,10 @@ func restoreDatabase(m *month) {
 }
 
 // restoreTable damages the table products, and repairs it with the manual's commands. All orders must stay, and
-// so must the rows that refer to the table.
+// so must the table's newer rows, and the rows that refer to the table.
 func restoreTable(m *month) {
-	m.SQL(m.database.name, "UPDATE products SET price = 0; DELETE FROM products WHERE id = 2")
+	m.SQL(m.database.name, "UPDATE products SET price = 0; DELETE FROM products WHERE id = 2; "+
+		"INSERT INTO products VALUES (3, 30)")
 	node, id := m.RunningContainer(m.database.name, "db")
 	placeholders := strings.NewReplacer("shop/data", m.database.qualifiedName()+"/data", "-U app -d app", "-h 127.0.0.1 -U postgres -d postgres")
 	for _, heading := range []string{"Extract one file", "Restore one table"} {
@@ -129,7 +130,7 @@ func restoreTable(m *month) {
 		}
 	}
 	m.mustPrint("jaco bootstrap restore files "+m.database.qualifiedName()+" --target ~/nas.yaml", `(?m)^data .* dump `)
-	if got := m.SQL(m.database.name, "SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM products"); got != "1=10 2=20" {
+	if got := m.SQL(m.database.name, "SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM products"); got != "1=10 2=20 3=30" {
 		m.t.Errorf("the restored table has the rows %q", got)
 	}
 	if got := m.SQL(m.database.name, "SELECT count(*) FROM reviews"); got != "1" {
