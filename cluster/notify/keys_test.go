@@ -96,8 +96,8 @@ drain/n3 drained
 drift 7
 failover/a/data restored 2026-03-01T12:00:00Z
 fault/b/certificate/a open
-fault/b/outage/api partial
-fault/b/outage/web open
+fault/b/outage/api partial t
+fault/b/outage/web open t
 fault/b/release/ open t
 fault/b/replicas/db ended
 fault/b/routes/login-failed open

@@ -2,6 +2,7 @@ package approve_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -26,15 +27,21 @@ func (w *interrupter) Write(data []byte) (int, error) {
 
 func TestRequestReportsThatTheClusterCannotFetch(t *testing.T) {
 	m := clitest.NewTeam(t, clitest.TeamRules(1))
-	m.Node.Services = []status.Service{{Name: "web", Revision: m.Node.Tip.String()}}
+	revision := m.Node.Tip.String()
+	m.Node.Services = []status.Service{{Name: "web", Revision: revision}}
+	m.Node.Adjust = func(d *status.Deployment) {
+		d.Revision = revision
+		d.Target = revision
+	}
 	m.Node.FetchProblem = "authentication failed"
 	m.Serve()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	out := &interrupter{text: "jaco status sync", cancel: cancel}
 	args := strings.Fields("audit review shop/web --restart --sign --yes")
-	if err := m.As("alice").ExecuteContext(ctx, t, strings.NewReader(""), out, args); err == nil {
-		t.Error("the restart has succeeded")
+	err := m.As("alice").ExecuteContext(ctx, t, strings.NewReader(""), out, args)
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("the command has ended with %v, want it to wait", err)
 	}
 	wantParts(t, out.output.String(), "Pushed the tag", "cannot fetch the repository", "authentication failed")
 }
