@@ -1,12 +1,15 @@
 package commands
 
 import (
+	"context"
 	"io/fs"
 	"os"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/review"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
@@ -113,6 +116,7 @@ func checkNamedPatch(f *fleet) {
 
 // checkDataPatch renames the volume. With the patch, or if there is none, each database must keep its Docker volume.
 func checkDataPatch(f *fleet) {
+	f.ensureBackups() // writes data, because no remedy selects an empty volume
 	before := f.containers()
 	key := regexp.MustCompile(`([\s"{])data:`)
 	f.Check(fs.WalkDir(os.DirFS(f.Repo.Dir), "deployments/shop", func(name string, _ fs.DirEntry, err error) error {
@@ -137,11 +141,16 @@ func checkDataPatch(f *fleet) {
 
 // chooseOwnData returns the flags that select each shop's own volume, if the patch asks for a choice.
 func (f *fleet) chooseOwnData(running map[string]container) (flags string) {
-	r := f.try(f.alice, "jaco status plan --patch")
+	var r result
+	var menu string
+	rig.Eventually(f.t, 3*time.Minute, "the node to report the volumes' files", func(context.Context) (bool, string) {
+		r = f.try(f.alice, "jaco status plan --patch")
+		menu = strings.Join(strings.Fields(r.stderr), " ")
+		return !strings.Contains(menu, "which is empty"), menu
+	})
 	if r.code == 0 {
 		return ""
 	}
-	menu := strings.Join(strings.Fields(r.stderr), " ")
 	for _, unit := range f.shops() {
 		option := regexp.MustCompile(`(\d+)\. To continue with the data in ` + regexp.QuoteMeta(running[unit+"/db"].volume()) + ":").FindStringSubmatch(menu)
 		if option == nil {
