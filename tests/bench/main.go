@@ -74,7 +74,10 @@ var figures = []figure{
 	{name: "ingress-vs-caddy", directory: "ingress", ours: "One", unit: "ns/request", against: "ns/request-stock", scale: 1e-6, want: 1.11, times: 1},
 	{name: "ingress-beside-options", directory: "ingress", ours: "BesideOptions", unit: "ns/request", against: "ns/request-stock", scale: 1e-6, want: 1.11, times: 1},
 	// Options and logins must add no allocation to a route that does not use them.
-	{name: "ingress-allocations", directory: "ingress", ours: "Allocations", budget: 179, unit: "allocs/request", scale: 1, want: 1, times: 10},
+	{
+		name: "ingress-allocations", directory: "ingress", ours: "Allocations",
+		budget: 179, unit: "allocs/request", scale: 1, want: 1, times: 10,
+	},
 	// The reference is nginx with Debian's configuration. With upstream keep-alive, nginx is twice
 	// as fast as either side, which the benchmark also reports.
 	{name: "ingress-vs-nginx", directory: "ingress", ours: "Nginx", unit: "ns/request", against: "ns/request-nginx", scale: 1e-6, want: 1.25, times: 1},
