@@ -72,6 +72,9 @@ func (v *Verifier) verifyClaimAt(snapshot *claimLog, record Record, claim cluste
 	}
 	switch {
 	case refusal == nil:
+		if err := v.dateKeyRequests(snapshot, &record, claim, evaluation, at); err != nil {
+			return err
+		}
 		return v.accept(record, claim, evaluation, at)
 	case claim.Commit == record.Position.Commit && !record.Accepted.in(snapshot):
 		v.skip(record, claim) // the log was replaced, and has another claim for the commit that is already accepted
