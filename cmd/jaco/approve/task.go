@@ -34,7 +34,7 @@ type reviewFlags struct {
 	promoteFrom, revision           string
 }
 
-// mode is a flag that selects a task.
+// mode is a flag or an argument that selects a task.
 type mode struct {
 	isSet        bool
 	takesService bool
