@@ -19,6 +19,7 @@ func TestNodeEndsHostPathHold(t *testing.T) {
 	for _, recorded := range []cluster.PathContent{cluster.PathFilled, cluster.PathEmpty} {
 		state, err := cluster.NewMemoryState(cluster.Records{
 			Meta: cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatNewest}, Nodes: []cluster.Node{{Name: "n1"}, {Name: "n2"}},
+			Deployments: []cluster.DeploymentStatus{{Name: "shop", Hold: cluster.Hold{Awaits: []string{"/srv/db"}}}},
 			HostPaths: []cluster.HostPath{
 				{Node: "n1", Path: "/srv/db", Content: recorded, Claim: 1}, {Node: "n2", Path: "/srv/db", Content: cluster.PathFilled, Claim: 1, Writers: writers},
 			},

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 const (
@@ -42,13 +44,14 @@ func newPathChecker(a *Agent) *pathChecker {
 
 // pathInputs identifies the inputs of pathChecker.check.
 type pathInputs struct {
-	view    *verified.View
-	records cluster.Version
-	era     cluster.Era
-	started time.Time // the result of lastWriterStart
+	view     *verified.View
+	records  cluster.Version
+	statuses cluster.Version
+	era      cluster.Era
+	started  time.Time // the result of lastWriterStart
 }
 
-// run checks the paths whenever the view or the records change, or a writer starts on an empty path, until ctx ends.
+// run checks the paths whenever one of the pathInputs changes, until ctx ends.
 func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 	if ready != nil {
 		select {
@@ -62,7 +65,12 @@ func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 	for due := false; ; {
 		state, views := c.state.Changed(), c.views.Changed()
 		view, snapshot := c.views.View(), c.state.Read()
-		in := pathInputs{view: view, records: snapshot.HostPathsVersion(), era: snapshot.Era()}
+		in := pathInputs{
+			view:     view,
+			records:  snapshot.HostPathsVersion(),
+			statuses: snapshot.DeploymentStatusesVersion(),
+			era:      snapshot.Era(),
+		}
 		if wake != nil { // otherwise no path in use is empty
 			in.started = c.lastWriterStart(snapshot)
 		}
@@ -89,7 +97,7 @@ func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 // reports the differences, and returns the delay until the next check, or 0 if only a change needs one.
 func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot Snapshot) (delay time.Duration) {
 	wanted, own, used := writablePaths(view), map[string]cluster.HostPath{}, map[string]bool{}
-	report, awaited := &cluster.ReportVolumes{Node: c.node}, c.awaitedPaths(view, snapshot)
+	report, awaited := &cluster.ReportVolumes{Node: c.node}, awaitedPaths(view, snapshot)
 	for _, h := range snapshot.HostPaths() {
 		used[h.Path] = used[h.Path] || len(h.Writers) > 0
 		if h.Node != c.node {
@@ -145,22 +153,35 @@ func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot S
 	return delay
 }
 
-// awaitedPaths returns the paths of this node to which a service switches, each with the claim of the newest such switch.
-// The revision is held until the node reports content in the path. The result ignores rollbacks, which a retry can end.
-func (c *pathChecker) awaitedPaths(view *verified.View, snapshot Snapshot) map[string]uint64 {
+// awaitedPaths returns the host paths that held revisions write to, each with the claim of the newest such revision.
+// The data gate may be waiting for content in one of them.
+func awaitedPaths(view *verified.View, snapshot Snapshot) map[string]uint64 {
 	awaited := map[string]uint64{}
-	for _, s := range view.PossiblePathSwitches(snapshot.DeploymentStatuses(), snapshot.HostPaths()) {
-		if s.Node == c.node {
-			awaited[s.Path] = max(awaited[s.Path], s.Claim)
-		}
-	}
 	for _, status := range snapshot.DeploymentStatuses() {
 		a := view.Deployments[status.Name]
-		for _, path := range a.PathsInPlaceOfVolumes(status, &view.Cluster) {
+		// Older log formats do not record a wait for host paths.
+		mayBeHeld := len(status.Hold.Awaits) > 0 || snapshot.Format() < cluster.FormatRelease5
+		if !mayBeHeld || a == nil || a.Desired == nil || a.Revision == status.Converged {
+			continue
+		}
+		for path := range writtenPaths(a.Desired, view) {
 			awaited[path] = max(awaited[path], a.Claim)
 		}
 	}
 	return awaited
+}
+
+// writtenPaths yields the host paths that the services of a revision write to.
+func writtenPaths(d *desired.Deployment, view *verified.View) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for i := range d.Services {
+			for _, p := range d.HostPaths(&d.Services[i], &view.Cluster) {
+				if !p.ReadOnly && !yield(p.Path) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // lastWriterStart returns when a replica last started on an empty path of this node, or zero.
@@ -184,12 +205,8 @@ func writablePaths(view *verified.View) map[string]bool {
 	paths := map[string]bool{}
 	for _, a := range view.Deployments {
 		for d := range a.Revisions() {
-			for i := range d.Services {
-				for _, p := range d.HostPaths(&d.Services[i], &view.Cluster) {
-					if !p.ReadOnly {
-						paths[p.Path] = true
-					}
-				}
+			for path := range writtenPaths(d, view) {
+				paths[path] = true
 			}
 		}
 	}

@@ -206,3 +206,43 @@ func TestMountedFileIsReported(t *testing.T) {
 		}
 	}
 }
+
+// TestHeldRevisionIsWatched checks that a node looks at the paths of a held revision until they have content, and
+// that it does not poll the empty path of a revision that is only starting.
+func TestHeldRevisionIsWatched(t *testing.T) {
+	db := desired.Service{Name: "db"}
+	db.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: "/srv/new"}}
+	shop := &verified.Accepted{Name: "shop", Claim: 2, Desired: &desired.Deployment{Services: []desired.Service{db}}}
+	shop.Revision[0] = 2
+	view := &verified.View{Claim: 2, Deployments: map[string]*verified.Accepted{"shop": shop}}
+	for _, test := range []struct {
+		name    string
+		format  uint32
+		awaits  []string
+		content cluster.PathContent
+		want    time.Duration
+	}{
+		{"held", cluster.FormatNewest, []string{"/srv/old"}, cluster.PathEmpty, pathRetryDelay},
+		{"held and filled", cluster.FormatNewest, []string{"/srv/old"}, cluster.PathFilled, 0},
+		{"starting", cluster.FormatNewest, nil, cluster.PathEmpty, 0},
+		{"a format without holds", cluster.FormatRelease4, nil, cluster.PathEmpty, pathRetryDelay},
+	} {
+		state, err := cluster.NewMemoryState(cluster.Records{
+			Meta:        cluster.Meta{ID: "0123456789abcdef", Format: test.format},
+			Nodes:       []cluster.Node{{Name: "n1"}},
+			Deployments: []cluster.DeploymentStatus{{Name: "shop", Hold: cluster.Hold{Awaits: test.awaits}}},
+		}, 1, time.Unix(2e9, 0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := &pathChecker{
+			node:     "n1",
+			reporter: &pathReporter{t: t, state: state},
+			inspect:  func(context.Context, string) cluster.PathContent { return test.content },
+		}
+		c.check(t.Context(), view, state.Read())
+		if got := c.check(t.Context(), view, state.Read()); got != test.want {
+			t.Errorf("%s: next check in %s, want %s", test.name, got, test.want)
+		}
+	}
+}

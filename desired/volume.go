@@ -224,6 +224,11 @@ func (v *Volume) FromEngine() string {
 	return defaultVolumeName(deployment, volume)
 }
 
+// HasOwnName reports whether the compose file selects the Docker volume with name or external.
+func (v *Volume) HasOwnName() bool {
+	return v.Engine != "" && v.FromEngine() == "" && !v.Restores()
+}
+
 // checkDuplicateVolumes refuses an x-jaco-from that makes two of the deployment's volumes refer to
 // the same engine volume.
 func (b *builder) checkDuplicateVolumes(volumes []Volume) {

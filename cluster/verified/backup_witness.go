@@ -525,7 +525,7 @@ func (w *Witness) RestoreSteps(deployment string, v *desired.Volume) string {
 // obstacles returns the settings of a volume that must be removed for a restore.
 func (w *Witness) obstacles(v *desired.Volume) []string {
 	var settings []string
-	if v.Engine != "" && v.FromEngine() == "" && !v.Restores() {
+	if v.HasOwnName() {
 		settings = append(settings, "name")
 	}
 	for setting, blocks := range map[string]bool{

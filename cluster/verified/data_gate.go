@@ -33,7 +33,6 @@ type DataGate struct {
 	families   map[string]bool    // the desired.BaseVolume of each declared volume
 	mounts     func() []DataMount // the data mounts of the branch
 	allMatches func() []match
-	finder     func() *switchFinder
 }
 
 // NewDataGate returns the gate for the view of a Witness, which must be as the node accepted it.
@@ -41,7 +40,6 @@ func NewDataGate(w *Witness, s HoldState) *DataGate {
 	g := &DataGate{Bindings: NewBindings(w.View, s), witness: w, state: s}
 	g.mounts = sync.OnceValue(w.View.dataMounts)
 	g.allMatches = sync.OnceValue(g.findAllMatches)
-	g.finder = sync.OnceValue(func() *switchFinder { return newSwitchFinder(w.View, s.Statuses, s.HostPaths) })
 	return g
 }
 
@@ -148,18 +146,13 @@ func (g *DataGate) lacksSelectedData(a *Accepted, v *desired.Volume, own *boundV
 	if own != nil && (!own.Empty || restoresNone(v)) {
 		return false
 	}
-	if !hasOwnName(v) {
+	if !v.HasOwnName() {
 		return own != nil && v.FromEngine() != "" && !v.Restores()
 	}
 	confirms := func(m mountPoint) bool {
 		return m.Name == v.Name && leavesOnRequest(g.running(a.Name), a.Desired.Service(m.service), m.Path)
 	}
 	return (own != nil || !v.External) && !slices.ContainsFunc(mountPoints(a.Desired), confirms)
-}
-
-// hasOwnName reports whether a volume has name or external.
-func hasOwnName(v *desired.Volume) bool {
-	return v.Engine != "" && v.FromEngine() == "" && !v.Restores()
 }
 
 func (g *DataGate) status(deployment string) cluster.DeploymentStatus {

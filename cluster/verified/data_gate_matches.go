@@ -36,12 +36,14 @@ func (g *DataGate) findAllMatches() (all []match) {
 		if !isOpen || a.Desired.IsPreview() {
 			continue
 		}
+		_, environment := signing.SplitUnitName(g.view.Environments, name)
 		var removed []formerService
 		for _, old := range former {
 			if !MayShareData(g.view.Environments, name, old.Deployment) {
 				continue
 			}
-			old.inOtherEnvironment = g.environmentOf(old.Deployment) != g.environmentOf(name)
+			_, oldEnvironment := signing.SplitUnitName(g.view.Environments, old.Deployment)
+			old.inOtherEnvironment = oldEnvironment != environment
 			old.sameChange = g.isRemovedWith(a, &old)
 			if old.sameChange && old.spec != nil && g.view.Deployments[old.Deployment].Leaving {
 				old.inRenamedFolder = MayContinue(g.running(old.Deployment), g.running(name), a.Desired)
@@ -75,13 +77,7 @@ func (g *DataGate) takesExistingForNew(m match) bool {
 	if m.old.ServiceKey == m.next.ServiceKey || g.running(name) != nil {
 		return false
 	}
-	converged := g.view.Deployments[name].Find(g.status(name).Converged)
-	return converged != nil && hasService(converged.Desired, m.next.Service)
-}
-
-func (g *DataGate) environmentOf(deployment string) string {
-	_, environment := signing.SplitUnitName(g.view.Environments, deployment)
-	return environment
+	return hasService(g.converged(g.view.Deployments[name]).Desired, m.next.Service)
 }
 
 // isRemovedWith reports whether a service is removed together with a revision of a that has not converged.

@@ -32,32 +32,23 @@ func (g *DataGate) copiesToPaths(a *Accepted, switches []Switch) (found []PathSw
 		found = append(found, PathSwitch{
 			ServiceKey: s.match.next.ServiceKey, From: &cluster.HostPath{Node: volume.Node, Path: volume.DockerName},
 			Path: s.To.HostPath, Target: s.From.Target, Node: cmp.Or(NamedNode(a.Desired, s.Service), volume.Node),
-			Claim: a.Claim,
 		})
 	}
 	return found
 }
 
-func (g *DataGate) pathSwitches(a *Accepted) []PathSwitch {
-	return g.finder().switchesOf(a, func(s *desired.Service, old cluster.ServiceKey, path string) bool {
-		return slices.ContainsFunc(g.pathMatches(a, s), func(m match) bool {
-			return m.old.ServiceKey == old && (m.evidence > similar || !g.view.WritesPath(path))
-		})
-	})
-}
-
 // checkPathContent adds a cause for each service of revision a that would leave its data for an empty host path.
 // The cause ends when the node reports content in the new path.
 func (g *DataGate) checkPathContent(hold *DataHold, a *Accepted, switches []Switch) {
-	finder, known := g.finder(), len(hold.Causes)
+	known := len(hold.Causes)
 	for _, change := range append(g.pathSwitches(a), g.copiesToPaths(a, switches)...) {
 		if g.predatesRecovery(a, change) { // the scheduler makes the service wait, because the old path may be outdated
 			continue
 		}
-		h := finder.record(change.Node, change.Path)
+		h := g.hostPath(change.Node, change.Path)
 		// Nodes that cannot read FormatRelease5 report a path that is in use elsewhere only if its content changes.
 		isOldReport := g.state.Format < cluster.FormatRelease5 && change.Path == change.From.Path
-		checked := h.Checked(g.state.Era) && (h.Claim >= change.Claim || isOldReport)
+		checked := h.Checked(g.state.Era) && (h.Claim >= a.Claim || isOldReport)
 		cause := HoldCause{Service: change.Service, Ends: EndsWithContent}
 		switch {
 		case !checked && change.Node != "":
@@ -95,10 +86,7 @@ func uncheckedPathVerdict(s PathSwitch) Verdict {
 func (g *DataGate) emptyPathVerdict(a *Accepted, s PathSwitch) Verdict {
 	data := fmt.Sprintf("its data is in %s on node %s", s.From.Path, s.From.Node)
 	undo := revertRemedy()
-	verdict := Verdict{Code: WouldStartEmpty}
-	if s.Path != s.From.Path {
-		verdict.Source = g.sourceName(a, s.Writer.Deployment)
-	}
+	verdict := Verdict{Code: WouldStartEmpty, Source: g.sourceName(a, s.Writer.Deployment)}
 	if verdict.Source != "" {
 		data = fmt.Sprintf("%s/%s has left data in %s on node %s", verdict.Source, s.Writer.Service, s.From.Path, s.From.Node)
 		undo.Purpose = "to use that data, mount " + s.From.Path + " instead"

@@ -128,7 +128,7 @@ func (g *DataGate) pathVerdict(a *Accepted, v *desired.Volume, s *Switch) Verdic
 // startEmpty returns the remedy that lets the volume v start empty. A volume with a name cannot have x-jaco-from.
 func (g *DataGate) startEmpty(a *Accepted, v *desired.Volume) Remedy {
 	for _, m := range mountPoints(a.Desired) {
-		if m.Name == v.Name && !m.ReadOnly && hasOwnName(v) {
+		if m.Name == v.Name && !m.ReadOnly && v.HasOwnName() {
 			return g.leaveData(a, a.Desired.Service(m.service), m.Path, "start empty")
 		}
 	}
@@ -138,7 +138,7 @@ func (g *DataGate) startEmpty(a *Accepted, v *desired.Volume) Remedy {
 
 // nameKeys returns the keys that give a volume its own Docker name.
 func nameKeys(v *desired.Volume) (keys []string) {
-	if hasOwnName(v) {
+	if v.HasOwnName() {
 		keys = append(keys, "name")
 	}
 	if v.External {

@@ -108,11 +108,6 @@ func (g *DataGate) dataName(m *DataMount) string {
 	return ""
 }
 
-// HasWritten reports whether a service has ever been placed with write access to a host path.
-func (g *DataGate) HasWritten(key cluster.ServiceKey, path string) bool {
-	return g.finder().hasWritten(key, path)
-}
-
 // pathRecord returns the record of the host path in which a mount has data, or nil.
 func (g *DataGate) pathRecord(m *DataMount) *cluster.HostPath {
 	isWriter := func(h *cluster.HostPath, w cluster.PathWriter) bool {
@@ -229,8 +224,12 @@ func (g *DataGate) isDisposable(s *Switch) bool {
 	if s.Mount != nil {
 		return s.Mount.Kind == desired.TmpfsMount
 	}
-	old := g.earlierVolume(&s.From)
-	return old != nil && old.Prune && !g.written[s.From.Volume]
+	running := g.running(s.From.Deployment)
+	if running == nil || g.written[s.From.Volume] {
+		return false
+	}
+	old := (&Accepted{Desired: running}).VolumeOf(s.From.Volume)
+	return old != nil && old.Prune
 }
 
 // mayBeCopied reports whether a service may switch to a host path, if its node finds content there. The service must
@@ -238,14 +237,6 @@ func (g *DataGate) isDisposable(s *Switch) bool {
 func (g *DataGate) mayBeCopied(s *Switch) bool {
 	isCheckable := s.To.HostPath != "" && g.view.Cluster.MayHoldData(s.To.HostPath)
 	return isCheckable && isStopped(g.running(s.From.Deployment), s.From.Service)
-}
-
-// earlierVolume returns the declaration of a mount's volume in the revision that runs, or nil.
-func (g *DataGate) earlierVolume(m *DataMount) *desired.Volume {
-	if running := g.running(m.Deployment); running != nil && m.Volume != "" {
-		return (&Accepted{Desired: running}).VolumeOf(m.Volume)
-	}
-	return nil
 }
 
 // isConverted reports whether a volume of d continues a host path, which may be "".

@@ -2,6 +2,7 @@ package verified
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -15,9 +16,10 @@ import (
 // profile holds the properties by which services are compared.
 type profile struct {
 	cluster.ServiceKey
-	image   string // the repository
-	mounts  []DataMount
-	volumes []string // the names of its volumes in the compose file
+	image     string // the repository
+	mounts    []DataMount
+	volumes   []string           // the names of its volumes in the compose file
+	container *desired.Container // nil if only the records of its data are left
 }
 
 func profileOf(d *desired.Deployment, s *desired.Service) profile {
@@ -25,6 +27,7 @@ func profileOf(d *desired.Deployment, s *desired.Service) profile {
 		ServiceKey: cluster.ServiceKey{Deployment: d.Name, Service: s.Name},
 		image:      desired.ImageRepository(s.Container.Image),
 		mounts:     DataMounts(d, s),
+		container:  &s.Container,
 	}
 	for _, u := range WrittenVolumes(d, s) {
 		p.volumes = append(p.volumes, u.Name)
@@ -128,9 +131,18 @@ func (m match) excludes(other match) bool {
 		return isLatest || !other.old.removedAt.After(m.old.removedAt)
 	case m.old.ServiceKey == other.old.ServiceKey: // the service of another deployment may be a copy
 		isSibling := m.next.Deployment == other.next.Deployment
-		return other.evidence < renamed || isSibling && other.evidence != moved
+		return other.evidence < renamed || isSibling && other.evidence != moved && !other.isOnlyRenamed()
 	}
 	return false
+}
+
+// isOnlyRenamed reports whether the new service runs the same command with the same variables in the same deployment.
+func (m match) isOnlyRenamed() bool {
+	was, is := m.old.container, m.next.container
+	if m.evidence != renamed || was == nil {
+		return false
+	}
+	return slices.Equal(was.Command, is.Command) && maps.Equal(was.Environment, is.Environment)
 }
 
 // findMatches compares each service that revision d adds with the removed services. The revision before d may be nil.

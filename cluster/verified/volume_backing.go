@@ -19,7 +19,7 @@ func IgnoresDeclaration(actual cluster.Backing, v *desired.Volume) bool {
 // BackingAdvice returns the remedies for a volume whose declaration Docker ignores.
 func BackingAdvice(volume *desired.Volume) []Remedy {
 	rename := "give volume " + volume.Name + " another name in the compose file"
-	if hasOwnName(volume) {
+	if volume.HasOwnName() {
 		rename = "change the `name` of volume " + volume.Name
 	}
 	return []Remedy{

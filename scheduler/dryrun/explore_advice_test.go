@@ -31,15 +31,12 @@ func (e *explorer) countNeedlessHold(b *branch) {
 }
 
 // isUnrecognizable reports whether the files no longer show that the database is the same application. It has another folder,
-// name, image, mount path and host path. Or it has another name and no mount, while a new worker looks exactly as
-// it did. The manual lists these limits.
+// name, image, mount path and host path. The manual lists this limit.
 func (b *branch) isUnrecognizable() bool {
 	db, was := b.layout[appDB], b.deployed[appDB]
 	isOtherProgram := db.vendor != was.vendor && db.target != was.target
 	hasOtherNames := db.service != was.service && db.hostPath != was.hostPath
-	isWorker := db.service != was.service && db.target == "" && db.hasWorker
-	isOtherApp := isOtherProgram && db.folder != was.folder && hasOtherNames
-	return isWorker && !was.hasWorker || isOtherApp
+	return isOtherProgram && db.folder != was.folder && hasOtherNames
 }
 
 // mountAdvice matches the advice to mount storage at a path.

@@ -52,7 +52,7 @@ const (
 func Obstacles(v *desired.Volume, isGone func(node string) bool) []string {
 	var settings []string
 	for setting, blocks := range map[string]bool{
-		NameSetting:     v.Engine != "" && v.FromEngine() == "" && !v.Restores(),
+		NameSetting:     v.HasOwnName(),
 		externalSetting: v.External,
 		OptionsSetting:  v.Driver == "" && len(v.Options) > 0,
 		homeSetting:     v.Home != "",
