@@ -38,7 +38,7 @@ type prefetch struct {
 	cancel    context.CancelFunc // cancels the prefetch
 	present   bool
 	lastError string
-	unknown   bool // the registry does not have the image
+	unknown   bool // see images.IsUnknown
 	// The newest claim and retry tag when the prefetch began; see liveness.PrefetchStatus.
 	claim, retry uint64
 	noSpace      bool // the image does not fit on the disk

@@ -105,7 +105,7 @@ func (pl *placer) nodesWithImage(image string) []bool {
 }
 
 // imageFailure returns a failure message if a slot still runs its old replica because the new image
-// cannot be pulled, or else "". The slot fails at once if the registry does not have the image, and
+// cannot be pulled, or else "". The slot fails at once if the registry lacks or refuses the image, and
 // otherwise after progressDeadline.
 func (ic *imageChecker) imageFailure(s *service, sl *slot) string {
 	if sl.old == nil || sl.current != nil || sl.waits || !ic.nodes.isReady(sl.old.Node) {

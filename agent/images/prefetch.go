@@ -45,10 +45,11 @@ func (m *Manager) Prefetch(ctx, run context.Context, key Key, report func(error)
 	}
 }
 
-// IsUnknown reports whether an error shows that the registry does not have an image, even after the
-// attempts that allow for a recent push.
+// IsUnknown reports whether an error shows that the registry does not have an image or refuses the login, even after
+// the attempts that allow for a recent push.
 func IsUnknown(err error) bool {
 	_, final := errors.AsType[*retry.FinalError](err)
 	_, unknown := errors.AsType[*unknownImageError](err)
-	return final && unknown
+	_, refused := errors.AsType[*refusedError](err)
+	return final && unknown || refused
 }

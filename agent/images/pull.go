@@ -32,6 +32,11 @@ type unknownImageError struct{ err error }
 func (e *unknownImageError) Error() string { return e.err.Error() }
 func (e *unknownImageError) Unwrap() error { return e.err }
 
+// refusedError means that the registry has refused the login for maxPulls attempts.
+type refusedError struct{ error }
+
+func (e *refusedError) Unwrap() error { return e.error }
+
 // IsPullFailure reports whether an error is a failure to get an image from its registry.
 func IsPullFailure(err error) bool {
 	_, failed := errors.AsType[*pullError](err)
@@ -133,6 +138,11 @@ func (p *puller) imageJob(run context.Context, key Key) *imageJob {
 		if j.err != nil && !errors.As(j.err, &final) && !errors.Is(j.err, engine.ErrUnavailable) {
 			j.retryAt = time.Now().Add(wait.Backoff{Min: p.cfg.BackoffMin, Max: p.cfg.BackoffMax}.Delay(j.tries - 1))
 			j.err = &retry.AfterError{At: j.retryAt, Err: j.err}
+		}
+		pull, failed := errors.AsType[*pullError](j.err)
+		if failed && j.tries >= maxPulls && registryRefusal.MatchString(pull.err.Error()) {
+			j.err = &refusedError{j.err}
+			j.retryAt = time.Time{} // a retry with new credentials must not get this result
 		}
 	})
 	return j

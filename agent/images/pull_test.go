@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 const movingTag = "registry.test/shop:latest"
@@ -75,4 +77,31 @@ func TestRefusedPullWithoutCredentialsNamesRegistries(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A wrong password must fail an update as soon as a missing image does, and the next password must get a new pull.
+func TestPrefetchReportsRefusedLoginAfterRetries(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		refusing := &refusingEngine{err: errors.New("unauthorized: authentication required")}
+		deps := newDeps(&registry{})
+		deps.Engine = refusing
+		m := New(deps, testConfig)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		key, attempts := Key{reference: "private"}, 0
+		m.Prefetch(ctx, t.Context(), key, func(err error) {
+			attempts++
+			if IsUnknown(err) {
+				cancel()
+			}
+		})
+		if attempts != maxPulls {
+			t.Errorf("%d attempts until the refusal counted, want %d", attempts, maxPulls)
+		}
+		refusing.err = errors.New("connection refused")
+		if _, err := m.Get(t.Context(), t.Context(), key); IsUnknown(err) {
+			t.Errorf("the next pull returned the old refusal: %v", err)
+		}
+		m.Wait()
+	})
 }

@@ -283,6 +283,10 @@ func missingReplicas(in Input) map[cluster.ServiceKey]traffic.MissingReplica {
 		if r.Route.RedirectTo() != "" || slices.ContainsFunc(r.Backends, edgestate.Backend.TakesTraffic) {
 			continue
 		}
+		key := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}
+		if _, isListed := missing[key]; isListed { // the first route stands for all
+			continue
+		}
 		recorded, _ := in.Snapshot.DeploymentStatus(r.Deployment)
 		a := in.View.Deployments[r.Deployment]
 		if !traffic.ExpectsReplica(a, &recorded, r.Route.Service) || !hasRoute(a.Find(recorded.Converged), &r) {
@@ -292,7 +296,7 @@ func missingReplicas(in Input) map[cluster.ServiceKey]traffic.MissingReplica {
 		if r.Route.Listen != 0 {
 			effect = "clients cannot connect"
 		}
-		missing[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}] = traffic.MissingReplica{
+		missing[key] = traffic.MissingReplica{
 			Reason:    effect + " from " + r.Route.Key() + ", because " + missingEndpointReason(in.Snapshot, in.View, &r),
 			IsPlanned: r.Replacing,
 		}

@@ -140,7 +140,7 @@ func recoveryFact(d *status.Deployment, id status.FaultID) fact {
 	case id.Kind == status.FaultOutage && quiet >= 0:
 		text = id.Object + ": " + cluster.QuietNote(*d.Services[quiet].LastFailure)
 	case len(d.Faults) > 0:
-		text += ", but another fault remains"
+		text += ", but another fault remains: " + faultName(d.Faults[0].FaultID)
 	default:
 		f.isConverged = isServing(d)
 	}
@@ -160,7 +160,7 @@ func revisionOfFault(d *status.Deployment, kind status.FaultKind) string {
 	return short(d.Target)
 }
 
-// faultName describes a fault that has ended, and whose reason is therefore gone.
+// faultName describes a fault without its reason, which is gone once the fault has ended.
 func faultName(id status.FaultID) string {
 	switch {
 	case id.Kind == status.FaultOutage:

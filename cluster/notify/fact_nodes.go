@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -42,11 +43,30 @@ func livenessFact(in *input, n *cluster.Node) fact {
 		}
 	case cluster.NodeReady:
 		f.value, f.healthy, f.recoveryOnly = "ready", true, true
-		f.notice.Text = "node " + n.Name + " is back, and ready"
+		f.notice.Text = "node " + n.Name + " is back, and ready" + hiddenWrites(in.status, n.Name)
 	case cluster.NodeNotReady, cluster.NodeSuspect:
 		f.keepLast = true
 	}
 	return f
+}
+
+// hiddenWrites returns a line for each volume of a node that a backup has replaced on another node.
+func hiddenWrites(st *status.Status, node string) (lines string) {
+	for _, old := range st.Volumes {
+		if old.Node != node || old.Live || old.Removable || old.Name == "" {
+			continue
+		}
+		for _, live := range st.Volumes {
+			isRestored := live.Live && live.Origin == cluster.OriginBackup && live.AsOf != nil && live.Node != node
+			isSuccessor := isRestored && live.Deployment == old.Deployment && live.Name == old.Name
+			if isSuccessor && old.UsedAt != nil && old.UsedAt.After(*live.AsOf) {
+				lines += fmt.Sprintf("\nIts volume %s may have writes since %s that %s/%s lacks. "+
+					"To get them back, see docs/data/restore.md#recover-the-writes-since-the-backup",
+					old.Engine, traffic.TimeText(*live.AsOf), st.Cluster.DisplayName(old.Deployment), old.Name)
+			}
+		}
+	}
+	return lines
 }
 
 // diskFact returns the notification that a node's disk is nearly full or full, or that it has space again.

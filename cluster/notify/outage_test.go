@@ -133,7 +133,7 @@ func TestNoFaultHidesAnother(t *testing.T) {
 		r.want("a replacement starts")
 		r.deployment(withFaults(worker))
 		r.want("it is healthy", recovery+" at aa0000000000: the fault of the replicas of db has ended, "+
-			"but another fault remains")
+			"but another fault remains: the fault of the replicas of worker")
 		r.deployment(withFaults(web, worker))
 		after(recoveryDelay)
 		r.want("the outage returns at once")

@@ -36,10 +36,15 @@ type PendingBackup struct {
 // Reason explains the hold, and reports whether a backup is failing.
 func (h *BackupHold) Reason(deployment string) (reason string, failing bool) {
 	for _, b := range h.Pending {
-		if b.Problem != "" {
-			return fmt.Sprintf("revision %s waits for a backup of %s/%s, which is failing: %s; the backup is retried, or commit before_update: false to deploy without it",
-				h.Revision.Short(), deployment, b.Volume, b.Problem), true
+		if b.Problem == "" {
+			continue
 		}
+		reason = fmt.Sprintf("revision %s waits for a backup of %s/%s, which is failing: %s",
+			h.Revision.Short(), deployment, b.Volume, b.Problem)
+		if b.Node != "" { // otherwise the data is missing, and a rollout would not help
+			reason += "; the backup is retried, or commit before_update: false to deploy without it"
+		}
+		return reason, true
 	}
 	b := h.Pending[0]
 	return fmt.Sprintf("revision %s waits for a backup of %s/%s on %s (before_update)", h.Revision.Short(), deployment, b.Volume, b.Node), false

@@ -55,10 +55,13 @@ func badNight(f *trial) {
 		if e.Deployment == "site" {
 			f.TellHealth(e, false)
 			hear("clients are not served: web: clients get status 503")
+			if text := f.Any().Jaco("status", "site"); !strings.Contains(text, "no valid certificate") {
+				f.t.Errorf("the outage hides the standing fault:\n%s", text)
+			}
 			f.TellHealth(e, true)
 		}
 	}
-	hear("the outage of web has ended, but another fault remains")
+	hear("the outage of web has ended, but another fault remains: the fault of the certificate for new.example.com")
 
 	powerCut(f, 40*time.Second)
 	hear("the cluster was down or had no leader for about")

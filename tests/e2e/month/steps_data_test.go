@@ -105,6 +105,7 @@ func restoreDatabase(m *month) {
 	m.SQL(m.database.name, "CREATE TABLE reviews (product int REFERENCES products ON DELETE CASCADE); INSERT INTO reviews VALUES (1)")
 	saved := backUpNow(m)
 	restoreTable(m)
+	previous := liveDatabaseVolume(m)
 
 	m.mustPrint(m.mustPrint("jaco status backups "+m.database.qualifiedName(), `jaco bootstrap restore volume .*`)[0], `(?m)^Wrote deployments/`)
 	if plan := readJSON[dryrun.Plan](m, "jaco status plan"); len(plan.HiddenWrites) != 1 || plan.HiddenWrites[0].Volume != "data" {
@@ -115,6 +116,35 @@ func restoreDatabase(m *month) {
 		m.alice.Run("jaco status --wait")
 		m.customer.dropOrdersAfter(saved)
 	})
+	recoverLaterRows(m, previous)
+}
+
+// liveDatabaseVolume returns the copy that the database uses.
+func liveDatabaseVolume(m *month) status.Volume {
+	volumes := m.Any().Status().Volumes
+	return volumes[slices.IndexFunc(volumes, func(v status.Volume) bool {
+		return v.Live && v.Deployment == m.database.name && v.Name == "data"
+	})]
+}
+
+// recoverLaterRows copies the product that was added after the backup from the previous volume, as the manual says.
+func recoverLaterRows(m *month, previous status.Volume) {
+	m.SQL(m.database.name, "INSERT INTO products VALUES (4, 40)")
+	node, id := m.RunningContainer(m.database.name, "db")
+	placeholders := strings.NewReplacer(
+		"jaco_shop_data:/var/lib/postgresql/data postgres:17", previous.Engine+":/data postgres:test",
+		"-U app -d app", "-h 127.0.0.1 -U postgres -d postgres", "orders", "products")
+	for _, line := range stage.SectionCommands(m.t, "docs/data/restore.md", "Recover the writes since the backup") {
+		host := node.Engine.Host()
+		if strings.Contains(line, "old-db") {
+			host = m.Named(previous.Node).Node.Engine.Host()
+		}
+		m.alice.Run(fmt.Sprintf("export DOCKER_HOST=%s db=%s; %s", host, id, placeholders.Replace(line)))
+	}
+	got := m.SQL(m.database.name, "SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM products")
+	if got != "1=10 2=20 3=30 4=40" {
+		m.t.Errorf("after the recovery of the later rows, the table has %q", got)
+	}
 }
 
 // restoreTable damages the table products, and repairs it with the manual's commands. All orders must stay, and
