@@ -75,6 +75,9 @@ func diskFact(n *cluster.Node) fact {
 	switch {
 	case n.Cause == cluster.NodeDiskLow, n.Cause == cluster.NodeDiskFull:
 		f.value, f.notice.Text = string(n.Cause), fmt.Sprintf("node %s: %s", n.Name, n.Reason)
+		if n.Cause == cluster.NodeDiskLow { // after a full disk, Docker's disk is measured later than the other
+			f.delay = diskRecoveryDelay
+		}
 	case n.State == cluster.NodeReady:
 		f.value, f.healthy, f.recoveryOnly = "ok", true, true
 		f.delay = diskRecoveryDelay

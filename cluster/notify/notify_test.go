@@ -158,6 +158,8 @@ func TestNotices(t *testing.T) {
 		low.Cause, low.Reason = cluster.NodeDiskLow, "the disk is more than 90% full"
 		r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 		r.apply(&cluster.UpdateNode{Node: low})
+		r.want("a disk that may have been freed")
+		after(diskRecoveryDelay)
 		r.want("disk low", "*degraded* [prod] node node-2: the disk is more than 90% full")
 		r.apply(&cluster.UpdateNode{Node: node("node-2", cluster.NodeDown)})
 		r.want("node down again", "*node-down* [prod] node node-2 is down")

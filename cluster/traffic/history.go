@@ -35,10 +35,11 @@ const (
 	mostLasts = 15 * time.Second
 	riseLasts = 45 * time.Second
 	// A rise needs minRiseFailures, and a share that is riseMargin above the usual share. For ReleasePeriod after a
-	// release, releaseMargin above twice the usual share is enough.
-	minRiseFailures = 30
-	riseMargin      = 0.2
-	releaseMargin   = 0.05
+	// release, releaseMargin above twice the usual share is enough, and so are minReleaseErrors since the release.
+	minRiseFailures  = 30
+	minReleaseErrors = 20
+	riseMargin       = 0.2
+	releaseMargin    = 0.05
 	// minRelapseErrors shows that a rollout has not repaired an outage, and expectedFailures that an outage has ended.
 	minRelapseErrors = 5
 	expectedFailures = 20
@@ -59,6 +60,7 @@ const (
 // failing, or if the share of failures stays far above the usual share.
 type history struct {
 	buckets []bucket // oldest first; they cover riseSpan
+	ended   []bucket // the buckets before the last restart, which no rule reads
 	// usual sums the requests that have left the buckets outside of an outage. Older requests weigh less.
 	usual    Counts
 	halvedAt time.Time
@@ -138,6 +140,12 @@ func (h *history) since(at time.Time) []bucket {
 // recent returns the buckets of the last Window.
 func (h *history) recent(now time.Time) []bucket { return h.within(span{period: Window}, now) }
 
+// recentTotals sums all requests of the last Window, including those of an outage that has ended.
+func (h *history) recentTotals(now time.Time) Counts {
+	ended := history{buckets: h.ended}
+	return sum(slices.Concat(ended.recent(now), h.recent(now)))
+}
+
 func sum(buckets []bucket) (all Counts) {
 	for i := range buckets {
 		all.Add(buckets[i].Counts)
@@ -190,14 +198,20 @@ func weighUnanswered(weight float64) func(Counts) int64 {
 // haveRisen returns a verdict if the share of failures stays far above the usual share, and otherwise nil.
 func (h *history) haveRisen(now time.Time) *verdict {
 	limit := h.usualShare() + riseMargin
-	if now.Sub(h.releasedAt) < ReleasePeriod && h.usual.total() >= riseSpan.requests {
+	followsRelease := now.Sub(h.releasedAt) < ReleasePeriod && h.usual.total() >= riseSpan.requests
+	if followsRelease {
 		limit = min(limit, 2*h.usualShare()+releaseMargin)
 	}
 	failed := Counts.failed
 	if h.hasLongPolls() {
 		failed = weighUnanswered(1.0 / 3)
 	}
-	if v := h.exceeds(limit, riseSpan, riseLasts, failed, now); v != nil && v.failures >= minRiseFailures {
+	v := h.exceeds(limit, riseSpan, riseLasts, failed, now)
+	if v == nil {
+		return nil
+	}
+	releaseFails := followsRelease && sum(h.since(h.releasedAt)).allErrors() >= minReleaseErrors
+	if releaseFails || v.failures >= minRiseFailures {
 		return v
 	}
 	return nil
@@ -292,6 +306,7 @@ func (h *history) wasServedBefore(at time.Time) bool {
 
 // restart forgets the requests of an outage that has ended.
 func (h *history) restart() {
+	h.ended = h.buckets
 	h.buckets = nil
 	h.isUnusual = false
 }

@@ -220,12 +220,13 @@ func (s *serviceTraffic) summarize(key cluster.ServiceKey, rollout *cluster.Roll
 	bad := s.replicas.bad(state, now)
 	s.update(rollout, bad, now)
 	shown := s.history.recent(now)
-	summary := Summary{Deployment: key.Deployment, Service: key.Service, Recent: sum(shown), LastFailure: s.lastFailure}
+	summary := Summary{Deployment: key.Deployment, Service: key.Service, LastFailure: s.lastFailure}
+	summary.Recent = s.history.recentTotals(now)
 	if s.canary != nil {
 		summary.Canary = new(s.canary.Canary)
 	}
-	if summary.Recent.total() > 0 {
-		s.unserved = summary.Recent.Successes == 0
+	if c := sum(shown); c.total() > 0 {
+		s.unserved = c.Successes == 0
 	}
 	if o := s.outage; o != nil {
 		status, _ := state.DeploymentStatus(key.Deployment)

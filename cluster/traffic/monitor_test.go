@@ -89,6 +89,24 @@ func TestSmallRiseAfterRelease(t *testing.T) {
 	}
 }
 
+// A migration has broken the older rows of a site with one request per second. Ever fewer requests read those rows.
+func TestFadingErrorsAfterRelease(t *testing.T) {
+	s := newShop()
+	s.serve(10*time.Minute, steady(5, 0))
+	s.release(2)
+	s.serve(2*time.Minute, steady(5, 1))
+	s.wantEvents(t, begun)
+}
+
+func TestRecentRequestsIncludeAnEndedOutage(t *testing.T) {
+	s := newShop()
+	s.serve(time.Minute, steady(5, 5))
+	s.serve(40*time.Second, steady(5, 0))
+	if got := s.summary(); got.Outage != nil || got.Recent.total() != 100 || got.Recent.failed() != 60 {
+		t.Errorf("summary = %+v, want no outage, and 60 failures in 100 requests", got)
+	}
+}
+
 func TestBurstIsNoOutage(t *testing.T) {
 	s := newShop()
 	s.serve(10*time.Minute, steady(1, 0))

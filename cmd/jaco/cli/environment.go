@@ -35,11 +35,13 @@ func DeploymentIn(environments []string, name string) (string, error) {
 		return unit, nil
 	}
 	has := "no environments"
+	hint := "Write " + folder + " without @" + environment + ", or connect to that environment's cluster."
 	if len(environments) > 0 {
 		has = "only " + strings.Join(environments, ", ")
+		hint = "Connect to that environment's cluster, or add the environment to this cluster " +
+			"under `clusters` in trust.yaml (docs/deploy/environments.md)."
 	}
-	return "", WithHint(fmt.Errorf("this cluster does not run the environment %s: it has %s", environment, has),
-		"Connect to that environment's cluster, or add the environment to this cluster under `clusters` in trust.yaml (docs/deploy/environments.md).")
+	return "", WithHint(fmt.Errorf("this cluster does not run the environment %s: it has %s", environment, has), hint)
 }
 
 // WithDeployment is like WithClient, but first applies ResolveDeployment to *name.

@@ -44,7 +44,8 @@ func (p *heartbeatSender) build(knownRound int64) liveness.Heartbeat {
 	}
 	if p.reserve.Check() && !hb.DiskFull {
 		hb.DiskFull, hb.Reason = true, cluster.JoinReasons(hb.Reason,
-			"almost no space left on device, so the node takes no new replicas: "+diskstore.DiskAdvice(m.config.DataDir, syscall.ENOSPC))
+			"almost no space left on device, so services may fail to write, and the node takes no new replicas: "+
+				diskstore.DiskAdvice(m.config.DataDir, syscall.ENOSPC))
 	}
 	if problem := m.feed.Problem(); problem != "" {
 		if hb.Reason != "" {

@@ -130,6 +130,9 @@ func liveDatabaseVolume(m *month) status.Volume {
 // recoverLaterRows copies the product that was added after the backup from the previous volume, as the manual says.
 func recoverLaterRows(m *month, previous status.Volume) {
 	m.SQL(m.database.name, "INSERT INTO products VALUES (4, 40)")
+	if out := m.alice.Run("jaco status " + m.database.qualifiedName()); strings.Contains(out, "--rollback") {
+		m.t.Errorf("status offers the release from before the restore:\n%s", out)
+	}
 	node, id := m.RunningContainer(m.database.name, "db")
 	placeholders := strings.NewReplacer(
 		"jaco_shop_data:/var/lib/postgresql/data postgres:17", previous.Engine+":/data postgres:test",
