@@ -97,7 +97,8 @@ func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 // reports the differences, and returns the delay until the next check, or 0 if only a change needs one.
 func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot Snapshot) (delay time.Duration) {
 	wanted, own, used := writablePaths(view), map[string]cluster.HostPath{}, map[string]bool{}
-	report, awaited := &cluster.ReportVolumes{Node: c.node}, awaitedPaths(view, snapshot)
+	report := &cluster.ReportVolumes{Node: c.node}
+	awaited := awaitedPaths(view, snapshot)
 	for _, h := range snapshot.HostPaths() {
 		used[h.Path] = used[h.Path] || len(h.Writers) > 0
 		if h.Node != c.node {
@@ -161,7 +162,8 @@ func awaitedPaths(view *verified.View, snapshot Snapshot) map[string]uint64 {
 		a := view.Deployments[status.Name]
 		// Older log formats do not record a wait for host paths.
 		mayBeHeld := len(status.Hold.Awaits) > 0 || snapshot.Format() < cluster.FormatRelease5
-		if !mayBeHeld || a == nil || a.Desired == nil || a.Revision == status.Converged {
+		isOpen := a != nil && a.Desired != nil && a.Revision != status.Converged
+		if !isOpen || !mayBeHeld {
 			continue
 		}
 		for path := range writtenPaths(a.Desired, view) {

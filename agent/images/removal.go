@@ -196,7 +196,8 @@ func (k *collector) pollDisk(ctx context.Context) (full bool) {
 	case err != nil:
 		now = k.pressure
 	case disk.Fault == engine.DiskFull:
-		const full = "the disk that holds %s is full, so services may fail to write, and the node takes no new replicas: %s"
+		const full = "the disk that holds %s is full, so services may fail to write, " +
+			"and the node takes no new replicas: %s"
 		now = DiskPressure{Reason: fmt.Sprintf(full, disk.Path, advice), Exhausted: true}
 	case disk.Fault != "":
 		now = DiskPressure{Reason: fmt.Sprintf("the disk that holds %s %s, so the node takes no new replicas: check the disk with `dmesg`", disk.Path, disk.Fault),

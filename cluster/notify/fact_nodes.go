@@ -53,13 +53,15 @@ func livenessFact(in *input, n *cluster.Node) fact {
 // hiddenWrites returns a line for each volume of a node that a backup has replaced on another node.
 func hiddenWrites(st *status.Status, node string) (lines string) {
 	for _, old := range st.Volumes {
-		if old.Node != node || old.Live || old.Removable || old.Name == "" {
+		isUnused := !old.Live && !old.Removable && old.Name != ""
+		if old.Node != node || !isUnused {
 			continue
 		}
 		for _, live := range st.Volumes {
-			isRestored := live.Live && live.Origin == cluster.OriginBackup && live.AsOf != nil && live.Node != node
-			isSuccessor := isRestored && live.Deployment == old.Deployment && live.Name == old.Name
-			if isSuccessor && old.UsedAt != nil && old.UsedAt.After(*live.AsOf) {
+			isRestored := live.Live && live.Origin == cluster.OriginBackup && live.AsOf != nil
+			isSuccessor := live.Node != node && live.Deployment == old.Deployment && live.Name == old.Name
+			hasLaterWrites := isRestored && old.UsedAt != nil && old.UsedAt.After(*live.AsOf)
+			if isSuccessor && hasLaterWrites {
 				lines += fmt.Sprintf("\nIts volume %s may have writes since %s that %s/%s lacks. "+
 					"To get them back, see docs/data/restore.md#recover-the-writes-since-the-backup",
 					old.Engine, traffic.TimeText(*live.AsOf), st.Cluster.DisplayName(old.Deployment), old.Name)

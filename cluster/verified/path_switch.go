@@ -65,7 +65,8 @@ func (g *DataGate) converged(a *Accepted) *Accepted {
 
 // mayNeedPath reports whether the service next may need the data that another service has in a host path.
 func (g *DataGate) mayNeedPath(next pathWriter, old cluster.ServiceKey, path string) bool {
-	a, running := next.revision, g.converged(next.revision).Desired
+	a := next.revision
+	running := g.converged(a).Desired
 	s := a.Desired.Service(next.key.Service)
 	if g.view.HasService(old) {
 		return false

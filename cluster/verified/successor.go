@@ -131,14 +131,16 @@ func (m match) excludes(other match) bool {
 		return isLatest || !other.old.removedAt.After(m.old.removedAt)
 	case m.old.ServiceKey == other.old.ServiceKey: // the service of another deployment may be a copy
 		isSibling := m.next.Deployment == other.next.Deployment
-		return other.evidence < renamed || isSibling && other.evidence != moved && !other.isOnlyRenamed()
+		isLikely := other.evidence == moved || other.isOnlyRenamed()
+		return other.evidence < renamed || isSibling && !isLikely
 	}
 	return false
 }
 
 // isOnlyRenamed reports whether the new service runs the same command with the same variables in the same deployment.
 func (m match) isOnlyRenamed() bool {
-	was, is := m.old.container, m.next.container
+	was := m.old.container
+	is := m.next.container
 	if m.evidence != renamed || was == nil {
 		return false
 	}

@@ -38,7 +38,7 @@ func TestFullDisk(t *testing.T) {
 	})
 	// The raft log's file may still have free space when the git mirror cannot grow, so the node
 	// may still be ready.
-	if st := s.Status(); st.Nodes[0].Reason != "" {
+	if st := s.Status(); st.Nodes[0].State != cluster.NodeReady {
 		if code, body := ready(t, s); code != http.StatusServiceUnavailable || !strings.Contains(body, "no space left on device") {
 			t.Errorf("/readyz = %d %s, want 503 and \"no space left on device\"", code, body)
 		}

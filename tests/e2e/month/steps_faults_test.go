@@ -33,10 +33,11 @@ func crashWithoutLeader(m *month) {
 	m.Settle(waitTimeout)
 }
 
-// hangWithoutData checks that JACO replaces a hung replica of the blog.
+// hangWithoutData checks that JACO replaces a replica of the blog that does not respond. After moveBlog, JACO would
+// keep a replica that responds with errors, as stopDatabase shows.
 func hangWithoutData(m *month) {
 	hung := m.blog.checkServed()
-	m.blog.mustRequest(http.MethodPost, "/hang")
+	m.blog.mustRequest(http.MethodPost, "/drop")
 	m.blog.waitForRestart(hung)
 }
 

@@ -7,7 +7,8 @@
 //	DATABASE  a PostgreSQL URL; if set, the application takes orders, and needs a volume at /data
 //
 // GET / returns the build, the message, the host name and a random ID of the process. POST /crash ends the
-// process. After POST /hang, every request fails, including the healthcheck "app probe".
+// process. After POST /hang, every request fails, including the healthcheck "app probe". After POST /drop,
+// every request loses its connection instead.
 package main
 
 import (
@@ -49,7 +50,7 @@ func serve(ctx context.Context) error {
 		return fmt.Errorf("read the host name: %w", err)
 	}
 	fmt.Println("starting build", os.Getenv("BUILD"))
-	var hung atomic.Bool
+	var hung, drops atomic.Bool
 	hung.Store(os.Getenv("FAULT") == "unhealthy")
 	process, failed := rand.Text(), make(chan error, 2)
 
@@ -67,12 +68,16 @@ func serve(ctx context.Context) error {
 	})
 	mux.HandleFunc("POST /crash", func(http.ResponseWriter, *http.Request) { failed <- errors.New("crashed on request") })
 	mux.HandleFunc("POST /hang", func(http.ResponseWriter, *http.Request) { hung.Store(true) })
+	mux.HandleFunc("POST /drop", func(http.ResponseWriter, *http.Request) { drops.Store(true) })
 	if url := os.Getenv("DATABASE"); url != "" {
 		if err := handleOrders(mux, url); err != nil {
 			return err
 		}
 	}
 	server := &http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if drops.Load() {
+			panic(http.ErrAbortHandler)
+		}
 		if hung.Load() {
 			http.Error(w, "hung", http.StatusInternalServerError)
 			return
