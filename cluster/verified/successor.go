@@ -45,6 +45,15 @@ func (p *profile) locations() (all []string) {
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
+// runsTheSame reports whether two services have the same image repository, command and variables.
+func (p *profile) runsTheSame(other *profile) bool {
+	if p.container == nil || p.image != other.image {
+		return false
+	}
+	return slices.Equal(p.container.Command, other.container.Command) &&
+		maps.Equal(p.container.Environment, other.container.Environment)
+}
+
 // formerService is a service as it has last run.
 type formerService struct {
 	profile
@@ -90,7 +99,7 @@ func (old *formerService) evidenceFor(next *profile) evidence {
 		return sameStorage
 	case old.sameChange && hasImage && hasName:
 		return moved
-	case isLocal && hasName, isLocal && hasImage && old.sameChange:
+	case isLocal && hasName, isLocal && hasImage && old.sameChange, old.inRenamedFolder && old.runsTheSame(next):
 		return renamed
 	case hasImage && isNear:
 		return sameProgram
@@ -131,20 +140,10 @@ func (m match) excludes(other match) bool {
 		return isLatest || !other.old.removedAt.After(m.old.removedAt)
 	case m.old.ServiceKey == other.old.ServiceKey: // the service of another deployment may be a copy
 		isSibling := m.next.Deployment == other.next.Deployment
-		isLikely := other.evidence == moved || other.isOnlyRenamed()
+		isLikely := other.evidence == moved || other.old.runsTheSame(other.next)
 		return other.evidence < renamed || isSibling && !isLikely
 	}
 	return false
-}
-
-// isOnlyRenamed reports whether the new service runs the same command with the same variables in the same deployment.
-func (m match) isOnlyRenamed() bool {
-	was := m.old.container
-	is := m.next.container
-	if m.evidence != renamed || was == nil {
-		return false
-	}
-	return slices.Equal(was.Command, is.Command) && maps.Equal(was.Environment, is.Environment)
 }
 
 // findMatches compares each service that revision d adds with the removed services. The revision before d may be nil.

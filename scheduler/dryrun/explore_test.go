@@ -99,7 +99,8 @@ func (b bound) explore(t *testing.T) map[string]int {
 
 // TestLongerHistories follows histories that are too long for the short form of TestEveryShortHistory.
 func TestLongerHistories(t *testing.T) {
-	edits := slices.Concat(combined(layoutEdits, 2), combined(mountEdits, 2), combined(imageEdits, 2))
+	edits := slices.Concat(combined(layoutEdits, 2), combined(mountEdits, 2), combined(imageEdits, 2),
+		combined(destinationEdits, 2))
 	for hostPath, histories := range map[string][]string{
 		"": {
 			"rename the other volume and restore; rename the folder and split or merge",
@@ -120,6 +121,8 @@ func TestLongerHistories(t *testing.T) {
 			// The old folder keeps running for the hold of its other service.
 			"rename the folder; split or merge and another image",
 			"rename the folder; rename the service; copy the folder",
+			// A new worker takes the mount that the renamed database drops.
+			"rename the folder and rename the service; add or remove a worker and remove or add the mount",
 			"rename the folder and rename the service; another image and another host path",
 		},
 	} {
