@@ -54,11 +54,18 @@ func (waits rolloutWaits) freeze(services *serviceSet) {
 			continue
 		}
 		for _, s := range services.of(name) {
-			if s.spec == nil || s.rec.Rollout.SpecHash != s.spec.SpecHash || w.data.HoldsService(s.key.Service) {
+			isChanged := s.spec == nil || s.rec.Rollout.SpecHash != s.spec.SpecHash
+			if isChanged || w.data.HoldsService(s.key.Service) || w.data != nil && mayFillEmptyStorage(s) {
 				s.spec, s.previous, s.untouchable = nil, nil, true
 			}
 		}
 	}
+}
+
+// mayFillEmptyStorage reports whether a service with data has not started yet. Its rollout may have begun during an
+// earlier hold, and its first write would end the wait for content.
+func mayFillEmptyStorage(s *service) bool {
+	return len(s.replicas) == 0 && len(verified.DataMounts(s.accepted.Desired, s.spec)) > 0
 }
 
 // report updates the health of a deployment if the deployment waits.

@@ -110,6 +110,8 @@ func TestLongerHistories(t *testing.T) {
 			"rename the folder; split or merge; from shop/data; split or merge",
 			"split or merge; rename the folder; rename the other volume; add a volume",
 			"split or merge; an image with another path and another host path",
+			// Once the other volume is fixed, the worker must not create the mistyped volume.
+			"rename the folder; mistype name and add or remove a worker",
 			// Staging has the database's old name.
 			"host path or volume and add staging; split or merge and rename the service",
 			"host path or volume and add staging; rename the folder and rename the service",
