@@ -92,7 +92,8 @@ func TestUpgradeByCommit(t *testing.T) {
 	runs := func(reason string) {
 		t.Helper()
 		m.eventually(upgradeTime, "v98.0.0 to run", func() (bool, string) {
-			out, err := m.try("systemctl -q is-active jacod jacod-edge && jaco status -o json")
+			// jaco warns that it is older than the node.
+			out, err := m.try("systemctl -q is-active jacod jacod-edge && jaco status -o json 2>/dev/null")
 			var status struct {
 				Nodes []struct{ State, Version, Reason string }
 			}
