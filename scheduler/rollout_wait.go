@@ -55,17 +55,14 @@ func (waits rolloutWaits) freeze(services *serviceSet) {
 		}
 		for _, s := range services.of(name) {
 			isChanged := s.spec == nil || s.rec.Rollout.SpecHash != s.spec.SpecHash
-			if isChanged || w.data.HoldsService(s.key.Service) || w.data != nil && mayFillEmptyStorage(s) {
+			// A rollout can begin during an earlier hold. The service's first write would end the wait for content.
+			isUnstarted := w.data != nil && !isChanged && len(s.replicas) == 0
+			mayFill := isUnstarted && len(verified.DataMounts(s.accepted.Desired, s.spec)) > 0
+			if isChanged || mayFill || w.data.HoldsService(s.key.Service) {
 				s.spec, s.previous, s.untouchable = nil, nil, true
 			}
 		}
 	}
-}
-
-// mayFillEmptyStorage reports whether a service with data has not started yet. Its rollout may have begun during an
-// earlier hold, and its first write would end the wait for content.
-func mayFillEmptyStorage(s *service) bool {
-	return len(s.replicas) == 0 && len(verified.DataMounts(s.accepted.Desired, s.spec)) > 0
 }
 
 // report updates the health of a deployment if the deployment waits.

@@ -42,7 +42,10 @@ func (v *Verifier) verifyClaim(snapshot *claimLog, claim cluster.Claim) error {
 // verifyClaimAt accepts or refuses a claim, checking its signatures as of the given time.
 func (v *Verifier) verifyClaimAt(snapshot *claimLog, record Record, claim cluster.Claim, at time.Time) error {
 	record.raiseRules(claim.Rules)
-	evaluation, err := v.evaluateClaim(snapshot, &record, claim.Commit, v.options(record.Rules, at, claim.Tags))
+	withTags := func(commit signing.Hash, tags []signing.Hash) (*Evaluation, error) {
+		return v.evaluateClaim(snapshot, &record, commit, v.options(record.Rules, at, tags))
+	}
+	evaluation, err := withTags(claim.Commit, claim.Tags)
 	if errors.Is(err, signing.ErrNotFound) {
 		return v.refuse(record, claim, &signing.Refusal{Commit: claim.Commit, Reason: ReasonEvidence, Detail: err.Error()})
 	}
@@ -52,7 +55,7 @@ func (v *Verifier) verifyClaimAt(snapshot *claimLog, record Record, claim cluste
 	refusal := disagreement(evaluation, claim)
 	if refusal != nil {
 		if tags := tagsBefore(snapshot, &record, claim); len(tags) > 0 {
-			completed, err := v.evaluateClaim(snapshot, &record, claim.Commit, v.options(record.Rules, at, append(tags, claim.Tags...)))
+			completed, err := withTags(claim.Commit, append(tags, claim.Tags...))
 			switch {
 			case errors.Is(err, signing.ErrNotFound): // keep the first result
 			case err != nil:
@@ -72,7 +75,7 @@ func (v *Verifier) verifyClaimAt(snapshot *claimLog, record Record, claim cluste
 	}
 	switch {
 	case refusal == nil:
-		if err := v.dateKeyRequests(snapshot, &record, claim, evaluation, at); err != nil {
+		if err := record.dateKeyRequests(snapshot, claim, evaluation, withTags); err != nil {
 			return err
 		}
 		return v.accept(record, claim, evaluation, at)

@@ -3,6 +3,7 @@ package faults
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -11,13 +12,13 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// site has a healthcheck that a test can fail, and a second domain that never gets a certificate.
+// site has a healthcheck, and a second domain that never gets a certificate.
 const (
 	siteCompose = `services:
   web:
     image: ` + stage.PeerImage + `
     pull_policy: never
-    x-jaco-healthcheck: {path: /healthz, port: 8080, interval: 1s}
+    x-jaco-healthcheck: {path: /healthz, port: 8080, interval: 1s, timeout: 10s}
     x-jaco-replace-unhealthy: false
 `
 	siteRoutes = `routes:
@@ -53,12 +54,12 @@ func badNight(f *trial) {
 
 	for _, e := range f.Endpoints() {
 		if e.Deployment == "site" {
-			f.TellHealth(e, false)
+			signal(f, e, "SIGSTOP") // a replica that responds with errors would keep its traffic
 			hear("clients are not served: web: clients get status 503")
 			if text := f.Any().Jaco("status", "site"); !strings.Contains(text, "no valid certificate") {
 				f.t.Errorf("the outage hides the standing fault:\n%s", text)
 			}
-			f.TellHealth(e, true)
+			signal(f, e, "SIGCONT")
 		}
 	}
 	hear("the outage of web has ended, but another fault remains: the fault of the certificate for new.example.com")
@@ -75,6 +76,10 @@ func badNight(f *trial) {
 		"deployments/site/jaco.yaml": "routes: []\n",
 	})
 	f.Push()
+}
+
+func signal(f *trial, e *stage.Endpoint, name string) {
+	f.Check(e.Node.Engine.Do(f.t.Context(), http.MethodPost, "/containers/"+e.ID+"/kill?signal="+name, nil, nil))
 }
 
 // powerCut switches all nodes off for some time. The last node must first notice that it has no leader.
