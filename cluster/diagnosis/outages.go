@@ -279,14 +279,12 @@ func missingReplicas(in Input) map[cluster.ServiceKey]traffic.MissingReplica {
 	if in.View == nil {
 		return missing
 	}
+	routes := map[cluster.ServiceKey][]string{}
 	for _, r := range edgestate.Routes(in.Snapshot, in.View, in.Soft.Node) {
 		if r.Route.RedirectTo() != "" || slices.ContainsFunc(r.Backends, edgestate.Backend.TakesTraffic) {
 			continue
 		}
 		key := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}
-		if _, isListed := missing[key]; isListed { // the first route stands for all
-			continue
-		}
 		recorded, _ := in.Snapshot.DeploymentStatus(r.Deployment)
 		a := in.View.Deployments[r.Deployment]
 		if !traffic.ExpectsReplica(a, &recorded, r.Route.Service) || !hasRoute(a.Find(recorded.Converged), &r) {
@@ -296,8 +294,10 @@ func missingReplicas(in Input) map[cluster.ServiceKey]traffic.MissingReplica {
 		if r.Route.Listen != 0 {
 			effect = "clients cannot connect"
 		}
+		routes[key] = append(routes[key], r.Route.Key())
+		cause := missingEndpointReason(in.Snapshot, in.View, &r)
 		missing[key] = traffic.MissingReplica{
-			Reason:    effect + " from " + r.Route.Key() + ", because " + missingEndpointReason(in.Snapshot, in.View, &r),
+			Reason:    effect + " from " + cluster.ListNames(routes[key]) + ", because " + cause,
 			IsPlanned: r.Replacing,
 		}
 	}

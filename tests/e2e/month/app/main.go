@@ -76,7 +76,10 @@ func serve(ctx context.Context) error {
 	}
 	server := &http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if drops.Load() {
-			panic(http.ErrAbortHandler)
+			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+				_ = conn.Close()
+			}
+			return
 		}
 		if hung.Load() {
 			http.Error(w, "hung", http.StatusInternalServerError)
