@@ -51,7 +51,7 @@ type pathInputs struct {
 	started  time.Time // the result of lastWriterStart
 }
 
-// run checks the paths whenever one of the pathInputs changes, until ctx ends.
+// run checks the paths whenever a field of pathInputs changes, until ctx is canceled.
 func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 	if ready != nil {
 		select {
@@ -155,7 +155,7 @@ func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot S
 }
 
 // awaitedPaths returns the host paths that held revisions write to, each with the claim of the newest such revision.
-// The data gate may be waiting for content in one of them.
+// The data gate may be waiting until such a path has content.
 func awaitedPaths(view *verified.View, snapshot Snapshot) map[string]uint64 {
 	awaited := map[string]uint64{}
 	for _, status := range snapshot.DeploymentStatuses() {

@@ -207,7 +207,7 @@ func TestMountedFileIsReported(t *testing.T) {
 	}
 }
 
-// TestHeldRevisionIsWatched checks that a node looks at the paths of a held revision until they have content, and
+// TestHeldRevisionIsWatched checks that a node polls the paths of a held revision until they have content, and
 // that it does not poll the empty path of a revision that is only starting.
 func TestHeldRevisionIsWatched(t *testing.T) {
 	db := desired.Service{Name: "db"}

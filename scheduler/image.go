@@ -105,8 +105,8 @@ func (pl *placer) nodesWithImage(image string) []bool {
 }
 
 // imageFailure returns a failure message if a slot still runs its old replica because the new image
-// cannot be pulled, or else "". The slot fails at once if the registry lacks or refuses the image, and
-// otherwise after progressDeadline.
+// cannot be pulled, or else "". The slot fails immediately if the registry does not have the image
+// or refuses the login, and otherwise after progressDeadline.
 func (ic *imageChecker) imageFailure(s *service, sl *slot) string {
 	if sl.old == nil || sl.current != nil || sl.waits || !ic.nodes.isReady(sl.old.Node) {
 		return ""

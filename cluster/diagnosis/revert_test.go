@@ -56,7 +56,7 @@ func TestNoRevertOfFilesThatAnotherClusterShares(t *testing.T) {
 	}
 }
 
-// A rollback would run the migration again that made the restore necessary.
+// After a restore, a rollback could repeat the migration that damaged the data.
 func TestNoRollbackIsOfferedAfterARestore(t *testing.T) {
 	for engine, want := range map[string]bool{"": true, "jaco_shop_data.latest": false} {
 		shop := accepted(newCommit, spec("api", "1"))

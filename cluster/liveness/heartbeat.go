@@ -197,7 +197,7 @@ type PrefetchStatus struct {
 	// Missing maps each image that is not pulled yet to its pull error, or to "" if the pull is
 	// simply in progress.
 	Missing map[string]string `json:"missing,omitempty"`
-	// Unknown lists the missing images that their registry lacks or refuses, sorted.
+	// Unknown lists the missing images that their registry does not have or refuses to send, sorted.
 	Unknown []string `json:"unknown,omitempty"`
 	// NoSpace lists the missing images that do not fit on the node's disk, sorted.
 	NoSpace []string `json:"no_space,omitempty"`

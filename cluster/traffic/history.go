@@ -35,7 +35,8 @@ const (
 	mostLasts = 15 * time.Second
 	riseLasts = 45 * time.Second
 	// A rise needs minRiseFailures, and a share that is riseMargin above the usual share. For ReleasePeriod after a
-	// release, releaseMargin above twice the usual share is enough, and so are minReleaseErrors since the release.
+	// release, the share only needs to be releaseMargin above twice the usual share. In that period, minReleaseErrors
+	// errors since the release can replace minRiseFailures.
 	minRiseFailures  = 30
 	minReleaseErrors = 20
 	riseMargin       = 0.2
@@ -140,7 +141,7 @@ func (h *history) since(at time.Time) []bucket {
 // recent returns the buckets of the last Window.
 func (h *history) recent(now time.Time) []bucket { return h.within(span{period: Window}, now) }
 
-// recentTotals sums all requests of the last Window, including those of an outage that has ended.
+// recentTotals sums all requests of the last Window, even if an outage has ended during that time.
 func (h *history) recentTotals(now time.Time) Counts {
 	ended := history{buckets: h.ended}
 	return sum(slices.Concat(ended.recent(now), h.recent(now)))

@@ -89,7 +89,8 @@ func TestSmallRiseAfterRelease(t *testing.T) {
 	}
 }
 
-// A migration has broken the older rows of a site with one request per second. Ever fewer requests read those rows.
+// TestFadingErrorsAfterRelease checks that 24 errors in the two minutes after a release raise an alarm, on a site with
+// one request per second.
 func TestFadingErrorsAfterRelease(t *testing.T) {
 	s := newShop()
 	s.serve(10*time.Minute, steady(5, 0))

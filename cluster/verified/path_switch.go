@@ -65,16 +65,15 @@ func (g *DataGate) converged(a *Accepted) *Accepted {
 
 // mayNeedPath reports whether the service next may need the data that another service has in a host path.
 func (g *DataGate) mayNeedPath(next pathWriter, old cluster.ServiceKey, path string) bool {
-	a := next.revision
-	running := g.converged(a).Desired
-	s := a.Desired.Service(next.key.Service)
+	running := g.converged(next.revision).Desired
+	s := next.revision.Desired.Service(next.key.Service)
 	if g.view.HasService(old) {
 		return false
 	}
 	if isStopped(running, s.Name) { // it may have got its name while it was stopped
-		return old.Deployment == a.Name
+		return old.Deployment == next.key.Deployment
 	}
-	return !hasService(running, s.Name) && slices.ContainsFunc(g.pathMatches(a, s), func(m match) bool {
+	return !hasService(running, s.Name) && slices.ContainsFunc(g.pathMatches(next.revision, s), func(m match) bool {
 		return m.old.ServiceKey == old && (m.evidence > similar || !g.isWritten(Storage{HostPath: path}))
 	})
 }
@@ -100,7 +99,8 @@ type pathWriter struct {
 // service continues.
 func (g *DataGate) replacements(from *cluster.HostPath, next pathWriter) map[string]cluster.PathWriter {
 	paths, found := slices.Collect(maps.Values(next.paths)), map[string]cluster.PathWriter{}
-	if slices.Contains(paths, from.Path) && next.named != "" && next.named != from.Node && g.continues(from, next) {
+	changesNode := next.named != "" && next.named != from.Node
+	if changesNode && slices.Contains(paths, from.Path) && g.continues(from, next) {
 		found[from.Path] = cluster.PathWriter{ServiceKey: next.key}
 	}
 	for _, w := range from.Writers {

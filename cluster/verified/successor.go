@@ -93,13 +93,17 @@ func (old *formerService) evidenceFor(next *profile) evidence {
 	isAlike := hasName || hasImage || hasTarget
 	isNear := hasName || isLocal || isConcurrent
 	isSamePlace := hasName || isLocal || old.inRenamedFolder
+	isRenamed := isLocal && hasImage && old.sameChange
+	if old.inRenamedFolder && old.runsTheSame(next) {
+		isRenamed = true
+	}
 	hasStorageName := intersect(old.volumes, next.volumes) || intersect(was, is)
 	switch {
 	case keepsStorage && (isAlike || isNear):
 		return sameStorage
 	case old.sameChange && hasImage && hasName:
 		return moved
-	case isLocal && hasName, isLocal && hasImage && old.sameChange, old.inRenamedFolder && old.runsTheSame(next):
+	case isLocal && hasName, isRenamed:
 		return renamed
 	case hasImage && isNear:
 		return sameProgram

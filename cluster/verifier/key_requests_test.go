@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestKeyRequestOfAMisdatedClaim checks from which claim a node counts a request to rotate the keys, if it has refused
-// the first claim with that request.
+// TestKeyRequestOfAMisdatedClaim checks which raft index a node records for a request to rotate the keys, if it has
+// refused the first claim with that request.
 func TestKeyRequestOfAMisdatedClaim(t *testing.T) {
 	for name, isApproved := range map[string]bool{"approved": true, "wrong digest": false} {
 		t.Run(name, func(t *testing.T) {

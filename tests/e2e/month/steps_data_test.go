@@ -127,7 +127,8 @@ func liveDatabaseVolume(m *month) status.Volume {
 	})]
 }
 
-// recoverLaterRows copies the product that was added after the backup from the previous volume, as the manual says.
+// recoverLaterRows runs the manual's commands to copy a product from the previous volume. That product was added after
+// the backup.
 func recoverLaterRows(m *month, previous status.Volume) {
 	m.SQL(m.database.name, "INSERT INTO products VALUES (4, 40)")
 	if out := m.alice.Run("jaco status " + m.database.qualifiedName()); strings.Contains(out, "--rollback") {
