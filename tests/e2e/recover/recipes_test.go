@@ -70,6 +70,7 @@ func databaseImages(t *testing.T) []rig.Image {
 	image := rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "databases:1"))
 	programs := []string{"/usr/bin/env", "/usr/bin/cat", "/usr/bin/sed", "/usr/bin/sleep", "/usr/sbin/mariadbd",
 		"/usr/bin/mariadb", "/usr/bin/mariadb-dump"}
+	programs = append(programs, repairPrograms(t)...)
 	maps.Copy(image.Copies, rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), programs...)))
 	for _, pattern := range []string{"/usr/share/m*/m*_system_tables*.sql", "/usr/share/m*/english/errmsg.sys"} {
 		for _, file := range rig.Must[[]string](t)(filepath.Glob(pattern)) {
