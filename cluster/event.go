@@ -139,6 +139,7 @@ const EventManualExec EventType = "docker-exec"
 const (
 	EventRequestsFailing   EventType = "requests-failing"
 	EventRequestsRecovered EventType = "requests-recovered"
+	EventURLsMissing       EventType = "urls-missing"
 )
 
 // The events for the other faults of a deployment; see status.Fault.

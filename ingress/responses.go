@@ -54,8 +54,8 @@ func (c *responseCounter) take() traffic.Counts {
 	return counts
 }
 
-// failureCounter holds the status codes and paths of each service's failed requests, and counts the requests for which
-// the service had no ready replica.
+// failureCounter holds the status codes and paths of each service's failed requests. It also counts the requests for
+// which the service had no ready replica, and the requests for missing URLs.
 type failureCounter struct {
 	mu        sync.Mutex // guards byService
 	byService map[cluster.ServiceKey]*traffic.ServiceSample
@@ -75,6 +75,15 @@ func (c *failureCounter) addUnavailable(x *exchange) {
 	sample := c.sampleLocked(x)
 	sample.Unavailable++
 	sample.Failures.Record(http.StatusServiceUnavailable, x.path)
+}
+
+// addMissing records status 404 for a URL that the route has served before. The parameter url is from hashURL.
+func (c *failureCounter) addMissing(x *exchange, url uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	sample := c.sampleLocked(x)
+	sample.Missing++
+	sample.Failures.RecordMissing(url, x.path)
 }
 
 func (c *failureCounter) sampleLocked(x *exchange) *traffic.ServiceSample {
@@ -202,6 +211,7 @@ func (s *Server) TakeResponses() (sample traffic.Sample) {
 		if key.Deployment != "" {
 			service := serviceSample(key)
 			service.Unavailable = failed.Unavailable
+			service.Missing = failed.Missing
 			service.Failures = failed.Failures
 		}
 	}

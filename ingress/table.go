@@ -61,6 +61,8 @@ type route struct {
 	authPool *pool
 	// gotLoginPage is true if the auth service's last 2xx response was a login page.
 	gotLoginPage atomic.Bool
+	// served is nil until the first request. It passes to the route's successor in the next table.
+	served atomic.Pointer[servedURLs]
 	// identityHeaders are removed from requests. It is nil unless the service has a protected route.
 	identityHeaders []string
 	// generation identifies the newest table that has the route. It is guarded by Server.mu.
@@ -93,10 +95,13 @@ func newTable(config Config, before *table, known map[backendKey]*backend, now t
 		names := identityHeaders[wanted.serviceKey()]
 		if r == nil || !r.config.equal(wanted) || !slices.Equal(r.identityHeaders, names) {
 			var oldPool, oldAuthPool *pool
+			var served *servedURLs
 			if r != nil {
 				oldPool, oldAuthPool = r.pool, r.authPool
+				served = r.served.Load()
 			}
 			r = &route{config: *wanted, pool: newPool(&wanted.Target, known), identityHeaders: names}
+			r.served.Store(served)
 			r.pool.follow(oldPool, now)
 			if wanted.Auth != nil && wanted.Auth.Forward != nil {
 				r.authPool = newPool(&Target{Backends: wanted.AuthBackends, Replacing: wanted.AuthReplacing}, known)

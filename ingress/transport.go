@@ -239,6 +239,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	b.succeeded()
+	t.server.trackURL(x, r, response.StatusCode, end)
 	x.response = response
 	if x.sticky != nil {
 		x.sticky.setCookie(response.Header, b.replica)

@@ -69,7 +69,7 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 			Command: "jaco audit review " + d.DisplayName() + "/" + service + " --restart --sign"}
 		steps = append(steps, fault.Step)
 	}
-	release := f.releaseBefore(d.Name, o)
+	release := f.releaseBefore(d.Name, o.Began, o.ServedAt)
 	isStarting := o.Code == traffic.CodeNoEndpoint && f.isStarting(d, service)
 	if node != "" || isStarting && d.Revision == d.Target { // the release has served, and something else has stopped it
 		release = nil
@@ -171,10 +171,10 @@ func (f *outageFinder) isRolledBack(deployment string) bool {
 	return f.view.Deployments[deployment].RunsEarlierRevision(recorded)
 }
 
-// releaseBefore returns the release shortly after which an outage began, or nil. A revision that runs the same as its
-// predecessor is no release, and neither is a held revision, or the first. No release is returned after a repair,
-// because the advice would undo that repair.
-func (f *outageFinder) releaseBefore(deployment string, o *traffic.Outage) *verified.Accepted {
+// releaseBefore returns the release shortly after which a fault began, or nil. The last requests before the fault
+// arrived at servedAt. A revision that runs the same as its predecessor is no release, and neither is a held revision,
+// or the first. No release is returned after a repair, because the advice would undo that repair.
+func (f *outageFinder) releaseBefore(deployment string, began, servedAt time.Time) *verified.Accepted {
 	if f.view == nil {
 		return nil
 	}
@@ -185,7 +185,7 @@ func (f *outageFinder) releaseBefore(deployment string, o *traffic.Outage) *veri
 		if isCompiled && isRepair(a, recorded) {
 			return nil
 		}
-		hasStarted := !claim.Time.After(o.Began) && a.State(recorded) != verified.Held
+		hasStarted := !claim.Time.After(began) && a.State(recorded) != verified.Held
 		if !isCompiled || !hasStarted || verified.RunsTheSame(a.Previous.Desired, a.Desired) {
 			continue
 		}
@@ -193,7 +193,7 @@ func (f *outageFinder) releaseBefore(deployment string, o *traffic.Outage) *veri
 		if a.Revision == recorded.Converged {
 			releasedAt = recorded.ConvergedAt
 		}
-		if o.ServedAt.Sub(releasedAt) > traffic.ReleasePeriod { // on a quiet site, the first request can come much later
+		if servedAt.Sub(releasedAt) > traffic.ReleasePeriod { // on a quiet site, the first request can come much later
 			return nil
 		}
 		return a

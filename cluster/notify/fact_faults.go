@@ -177,6 +177,28 @@ func faultName(id status.FaultID) string {
 	return "the fault of the replicas"
 }
 
+// missingURLFacts returns a warning for each service of a deployment that may have lost data. The end of the warning is
+// not reported, because it does not show that the data is back.
+func missingURLFacts(d *status.Deployment) (facts []fact) {
+	for i := range d.Services {
+		s := &d.Services[i]
+		if s.MissingURLs == nil {
+			continue
+		}
+		facts = append(facts, fact{
+			subject: "missing-urls/" + d.Name + "/" + s.Name,
+			value:   "since " + s.MissingURLs.Since.UTC().Format(time.RFC3339),
+			notice: notice{
+				Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Revision,
+				Text: fmt.Sprintf("deployment %s may have lost data: %s: %s",
+					d.DisplayName(), s.Name, s.MissingURLs.Reason),
+				Purpose: "To see the paths", Command: "jaco status " + d.DisplayName(),
+			},
+		})
+	}
+	return facts
+}
+
 // Gap is a time in which the cluster had no leader, and so could report nothing.
 type Gap struct{ From, Until time.Time }
 

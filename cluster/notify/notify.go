@@ -297,7 +297,8 @@ func (n *Notifier) scanEvents(snapshot *cluster.Snapshot) (drift []cluster.Recor
 			return nil, nil
 		case e.Type == cluster.EventDriftCorrected:
 			drift = append(drift, e)
-		case e.Type == cluster.EventRequestsFailing, e.Type == cluster.EventRequestsRecovered:
+		case e.Type == cluster.EventRequestsFailing, e.Type == cluster.EventRequestsRecovered,
+			e.Type == cluster.EventURLsMissing:
 			changed = append(changed, e.Deployment)
 		}
 	}

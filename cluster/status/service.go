@@ -38,11 +38,19 @@ type Service struct {
 	Note string `json:"note"`
 	// LastFailure is set after an outage has ended for lack of requests, until a request is served.
 	LastFailure *time.Time `json:"last_failure,omitempty"`
+	// MissingURLs is set while many URLs that were served before get status 404.
+	MissingURLs *MissingURLs `json:"missing_urls,omitempty"`
 	// FailingPaths lists the paths whose requests have failed most. A reader who may not read logs does not get it.
 	FailingPaths []traffic.FailingPath `json:"failing_paths,omitempty"`
 	// CanaryNote is set if the last rollout's canary passed because it had too few requests.
 	CanaryNote string    `json:"canary_note,omitempty"`
 	Replicas   []Replica `json:"replicas"`
+}
+
+// MissingURLs is the warning that a service may have lost data; see traffic.MissingURLs.
+type MissingURLs struct {
+	Since  time.Time `json:"since"`
+	Reason string    `json:"reason"`
 }
 
 // Completed reports whether a service is a job whose replicas have all completed, such as a migration.

@@ -48,6 +48,8 @@ type Counts struct {
 	Unanswered int64 `json:"unanswered,omitempty"`
 	// NotFound is the number of 404 responses.
 	NotFound int64 `json:"not_found,omitempty"`
+	// Missing is the part of NotFound for URLs that the ingress has served within ServedURLLifetime.
+	Missing int64 `json:"missing,omitempty"`
 	// Late is the number of responses to requests that had already counted as unanswered, such as long polls.
 	Late int64 `json:"late,omitempty"`
 	// Abandoned requests matter only while none is served, because a working service can be slower than its clients' patience.
@@ -63,6 +65,7 @@ func (c *Counts) Add(other Counts) {
 	c.Successes += other.Successes
 	c.Unanswered += other.Unanswered
 	c.NotFound += other.NotFound
+	c.Missing += other.Missing
 	c.Late += other.Late
 	c.Abandoned += other.Abandoned
 	c.Unavailable += other.Unavailable
@@ -89,6 +92,7 @@ func (c Counts) halved() Counts {
 		Successes:   c.Successes / 2,
 		Unanswered:  c.Unanswered / 2,
 		NotFound:    c.NotFound / 2,
+		Missing:     c.Missing / 2,
 		Late:        c.Late / 2,
 		Abandoned:   c.Abandoned / 2,
 		Unavailable: c.Unavailable / 2,
@@ -155,6 +159,8 @@ const maxCount = 1 << 32
 // isPossible reports whether an ingress can have counted c.
 func (c Counts) isPossible() bool {
 	isOutOfRange := func(n int64) bool { return n < 0 || n > maxCount }
-	all := []int64{c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound, c.Late, c.Abandoned, c.Unavailable}
+	all := []int64{
+		c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound, c.Missing, c.Late, c.Abandoned, c.Unavailable,
+	}
 	return !slices.ContainsFunc(all, isOutOfRange) && c.unserved()+c.Successes <= c.Requests
 }

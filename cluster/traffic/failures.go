@@ -23,6 +23,10 @@ const (
 type Failures struct {
 	Statuses map[int]int64    `json:"statuses,omitempty"` // omits the requests without a response
 	Paths    map[string]int64 `json:"paths,omitempty"`
+	// MissingURLs and MissingPaths describe the requests in Counts.Missing. The key of MissingURLs is a hash of the
+	// whole URL, because URLs that differ only in their queries have the same path.
+	MissingURLs  map[uint64]int64 `json:"missing_urls,omitempty"`
+	MissingPaths map[string]int64 `json:"missing_paths,omitempty"`
 }
 
 // FailingPath is the number of failed requests for a path.
@@ -35,7 +39,13 @@ type FailingPath struct {
 // Record counts a failed request. The status is 0 for a request without a response.
 func (f *Failures) Record(status int, path string) {
 	f.addStatus(status, 1)
-	f.addPath(path, 1)
+	f.Paths = addPath(f.Paths, path, 1)
+}
+
+// RecordMissing counts a request for a missing URL, which the caller has hashed.
+func (f *Failures) RecordMissing(url uint64, path string) {
+	f.MissingURLs = addBounded(f.MissingURLs, url, 1)
+	f.MissingPaths = addPath(f.MissingPaths, path, 1)
 }
 
 // Add adds other to f. It skips the values that no ingress can have counted.
@@ -44,7 +54,13 @@ func (f *Failures) Add(other Failures) {
 		f.addStatus(status, other.Statuses[status])
 	}
 	for _, path := range byFrequency(other.Paths) {
-		f.addPath(path, other.Paths[path])
+		f.Paths = addPath(f.Paths, path, other.Paths[path])
+	}
+	for _, url := range byFrequency(other.MissingURLs) {
+		f.MissingURLs = addBounded(f.MissingURLs, url, other.MissingURLs[url])
+	}
+	for _, path := range byFrequency(other.MissingPaths) {
+		f.MissingPaths = addPath(f.MissingPaths, path, other.MissingPaths[path])
 	}
 }
 
@@ -54,9 +70,9 @@ func (f *Failures) addStatus(status int, n int64) {
 	}
 }
 
-func (f *Failures) addPath(path string, n int64) {
+func addPath(counts map[string]int64, path string, n int64) map[string]int64 {
 	path = display.Shorten(strings.ToValidUTF8(path, "?"), maxPathBytes)
-	f.Paths = addBounded(f.Paths, strings.Clone(path), n) // the path may be a part of a long request line
+	return addBounded(counts, strings.Clone(path), n) // the path may be a part of a long request line
 }
 
 // addBounded adds n to the count of a key. In a full map, a new key replaces the rarest key, so that many rare keys
@@ -88,11 +104,11 @@ func byFrequency[K cmp.Ordered](counts map[K]int64) []K {
 	})
 }
 
-// topPaths returns the paths that have failed most.
-func (f *Failures) topPaths() (top []FailingPath) {
-	paths := byFrequency(f.Paths)
+// topPaths returns the most frequent paths.
+func topPaths(counts map[string]int64) (top []FailingPath) {
+	paths := byFrequency(counts)
 	for _, path := range paths[:min(len(paths), MaxPaths)] {
-		top = append(top, FailingPath{Path: path, Failed: f.Paths[path]})
+		top = append(top, FailingPath{Path: path, Failed: counts[path]})
 	}
 	return top
 }

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -26,11 +27,13 @@ type shop struct {
 	replicas map[string]cluster.Replica
 	removed  bool
 	events   []string // the messages of all events
+	// The requests for missing URLs take turns among missingURLs distinct URLs. missingRequests counts them.
+	missingURLs, missingRequests uint64
 }
 
 // newShop returns a cluster in which revision 1 has converged.
 func newShop() *shop {
-	s := &shop{now: epoch}
+	s := &shop{now: epoch, missingURLs: 1000}
 	s.release(1)
 	return s
 }
@@ -84,6 +87,11 @@ func (s *shop) record(c Counts, canary map[string]Counts) bool {
 	if c.Errors > 0 {
 		sample.Failures = Failures{Statuses: map[int]int64{500: c.Errors}}
 	}
+	for range c.Missing {
+		url := s.missingRequests % s.missingURLs
+		s.missingRequests++
+		sample.Failures.RecordMissing(url, fmt.Sprint("/products/", url))
+	}
 	return s.Record("n1", Sample{sample}, s, s.view, s.now)
 }
 
@@ -115,6 +123,17 @@ func (s *shop) summary() *Summary {
 func (s *shop) reason() string {
 	if o := s.summary().Outage; o != nil {
 		return o.Reason
+	}
+	return ""
+}
+
+// alarm returns the reason of the outage, or else of the warning about missing URLs, or "".
+func (s *shop) alarm() string {
+	switch summary := s.summary(); {
+	case summary.Outage != nil:
+		return summary.Outage.Reason
+	case summary.MissingURLs != nil:
+		return summary.MissingURLs.Reason()
 	}
 	return ""
 }

@@ -28,7 +28,10 @@ type Summary struct {
 	Outage *Outage `json:"outage,omitempty"`
 	// LastFailure is set after an outage has ended for lack of requests, until a request is served.
 	LastFailure time.Time `json:"last_failure,omitzero"`
-	// Paths lists the paths that have failed most in the last Window, or during the outage.
+	// MissingURLs is set while many URLs that were served before get status 404.
+	MissingURLs *MissingURLs `json:"missing_urls,omitempty"`
+	// Paths lists the paths that have failed most in the last Window, or during the outage. With MissingURLs and without
+	// an outage, it lists the paths of those URLs instead.
 	Paths []FailingPath `json:"paths,omitempty"`
 	// Canary is set during a rollout with x-jaco-canary, once a request has counted.
 	Canary *Canary `json:"canary,omitempty"`
@@ -41,6 +44,11 @@ type Summary struct {
 // hasActivity reports whether the summary can change without a new sample.
 func (s *Summary) hasActivity() bool {
 	return s.Recent != Counts{} || s.Outage != nil || s.Canary != nil
+}
+
+// HasAlert reports whether the summary has an outage, a warning or a note, which status shows even without requests.
+func (s *Summary) HasAlert() bool {
+	return s.Outage != nil || s.MissingURLs != nil || !s.LastFailure.IsZero()
 }
 
 func (s *Summary) key() cluster.ServiceKey {
@@ -56,10 +64,11 @@ type Monitor struct {
 // serviceTraffic holds the request statistics of one service.
 type serviceTraffic struct {
 	outageWatch
-	converged signing.Hash // the deployment's converged revision at the last sample
-	canary    *comparison  // nil before the first request of a rollout has counted
-	announced bool         // the last event about the service reported an outage
-	unserved  bool         // the last window with requests had no 2xx response
+	missingURLs missingURLWatch
+	converged   signing.Hash // the deployment's converged revision at the last sample
+	canary      *comparison  // nil before the first request of a rollout has counted
+	announced   bool         // the last event about the service reported an outage
+	unserved    bool         // the last window with requests had no 2xx response
 }
 
 // Record adds a node's sample, and reports whether it has failed a canary. The view must be as the leader has accepted it.
@@ -192,8 +201,8 @@ func (s *serviceTraffic) compare(node string, in *ServiceSample, state State, ro
 	return s.canary.Failed && !hadFailed
 }
 
-// Summaries returns the services that have recent requests, an outage or a note, sorted. It forgets the services
-// that were removed.
+// Summaries returns the services that have recent requests or an alert, sorted. It forgets the services that were
+// removed.
 func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 	for key, s := range m.services {
 		record, exists := state.Service(key.Deployment, key.Service)
@@ -203,7 +212,7 @@ func (m *Monitor) Summaries(state State, now time.Time) (all []Summary) {
 		}
 		summary := s.summarize(key, &record.Rollout, state, now)
 		isWatched := s.announced || s.missing != nil
-		if summary.hasActivity() || !summary.LastFailure.IsZero() || isWatched {
+		if summary.hasActivity() || summary.HasAlert() || isWatched {
 			all = append(all, summary)
 		}
 	}
@@ -219,9 +228,11 @@ func (s *serviceTraffic) summarize(key cluster.ServiceKey, rollout *cluster.Roll
 	s.followRollout(rollout)
 	bad := s.replicas.bad(state, now)
 	s.update(rollout, bad, now)
+	s.missingURLs.update(&s.history, now)
 	shown := s.history.recent(now)
 	summary := Summary{Deployment: key.Deployment, Service: key.Service, LastFailure: s.lastFailure}
 	summary.Recent = s.history.recentTotals(now)
+	summary.MissingURLs = s.missingURLs.warning
 	if s.canary != nil {
 		summary.Canary = new(s.canary.Canary)
 	}
@@ -240,9 +251,11 @@ func (s *serviceTraffic) summarize(key cluster.ServiceKey, rollout *cluster.Roll
 		summary.Unserved = o.Unserved
 		shown = s.history.buckets
 	}
-	if sum(shown).failed() > 0 {
-		failures := failuresOf(shown)
-		summary.Paths = failures.topPaths()
+	switch {
+	case summary.MissingURLs != nil && summary.Outage == nil:
+		summary.Paths = topPaths(failuresOf(s.history.buckets).MissingPaths)
+	case sum(shown).failed() > 0:
+		summary.Paths = topPaths(failuresOf(shown).Paths)
 	}
 	return summary
 }

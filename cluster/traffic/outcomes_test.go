@@ -16,6 +16,7 @@ var (
 	failed     = Counts{Requests: 1, Errors: 1}
 	unanswered = Counts{Requests: 1, Unanswered: 1}
 	notFound   = Counts{Requests: 1, NotFound: 1}
+	missing    = Counts{Requests: 1, NotFound: 1, Missing: 1}
 	abandoned  = Counts{Requests: 1, Abandoned: 1}
 	// longPoll is unanswered after UnansweredTimeout, and succeeds later.
 	longPoll = Counts{Requests: 2, Unanswered: 1, Successes: 1, Late: 1}

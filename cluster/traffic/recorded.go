@@ -46,14 +46,20 @@ func (o *Outage) isRecordedBy(f cluster.ServingFault) bool {
 	return isSame && f.Unserved == o.Unserved && OutageOf(f).IsPartial() == o.IsPartial()
 }
 
-// Events returns an event for each outage that has begun or ended since the last call. If active is set, the caller
-// must call Events again after SampleInterval, even without a new sample.
+// Events returns an event for each outage that has begun or ended since the last call, and for each new warning about
+// missing URLs. If active is set, the caller must call Events again after SampleInterval, even without a new sample.
 func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, active bool) {
 	for _, summary := range m.Summaries(state, now) {
 		s := m.services[summary.key()]
 		active = active || summary.hasActivity() || s.missing != nil
 		status, _ := state.DeploymentStatus(summary.Deployment)
 		event := cluster.Event{Deployment: summary.Deployment, Service: summary.Service, Revision: status.Converged}
+		if warning := summary.MissingURLs; warning != nil && warning != s.missingURLs.announced {
+			s.missingURLs.announced = warning
+			event.Type = cluster.EventURLsMissing
+			event.Message = summary.Service + ": " + warning.Reason()
+			events = append(events, event)
+		}
 		switch {
 		case s.announced == (summary.Outage != nil):
 			continue

@@ -46,7 +46,7 @@ func (s *site) run(period time.Duration, perSecond float64, next func(*rand.Rand
 			s.unsent = Counts{}
 			s.sendAt = time.Time{}
 		}
-		if s.now.Unix()%5 == s.phase && s.reason() != "" {
+		if s.now.Unix()%5 == s.phase && s.alarm() != "" {
 			return s.now.Sub(start), true
 		}
 	}
@@ -102,6 +102,7 @@ func TestTimeToAlarm(t *testing.T) {
 		{"all hang, and clients keep waiting", mixed(1, visit{unanswered, UnansweredTimeout}), 1, 75 * time.Second},
 		{"a third hang", mixed(1.0/3, visit{unanswered, 10 * time.Second}), 1, 3 * time.Minute},
 		{"a third fail", mixed(1.0/3, visit{outcome: failed}), 1, 3 * time.Minute},
+		{"a fifth are for missing URLs", mixed(0.2, visit{outcome: missing}), 1, 3 * time.Minute},
 		{"all fail", mixed(1, visit{outcome: failed}), 0.1, 4 * time.Minute},
 		{"all fail", mixed(1, visit{outcome: failed}), 20, 45 * time.Second},
 		{"a third fail", mixed(1.0/3, visit{outcome: failed}), 20, 3 * time.Minute},
@@ -139,8 +140,10 @@ func scanner(share float64) func(*rand.Rand) visit {
 func TestDaysWithFalseAlarms(t *testing.T) {
 	ordinary := mixed(0, visit{})
 	polls := visit{served, 55 * time.Second}
+	deletedPages := mixed(0.03, visit{outcome: missing})
 	for name, clients := range map[string][2]func(*rand.Rand) visit{ // for 50 minutes of each hour, and for the other 10
 		"a steady 2% of errors":        {ordinary, ordinary},
+		"a steady 3% of missing URLs":  {deletedPages, deletedPages},
 		"a scanner all day":            {scanner(0.8), scanner(0.8)},
 		"a scanner each hour":          {ordinary, scanner(0.9)},
 		"half are long polls":          {mixed(0.5, polls), mixed(0.5, polls)},
@@ -151,7 +154,7 @@ func TestDaysWithFalseAlarms(t *testing.T) {
 		days, bad := simulatedRuns(5, 1000), uint64(0)
 		for seed := range days {
 			if s := newSite(seed); hasFalseAlarm(s, clients) {
-				t.Logf("%s, seed %d: %s", name, seed, s.reason())
+				t.Logf("%s, seed %d: %s", name, seed, s.alarm())
 				bad++
 			}
 		}

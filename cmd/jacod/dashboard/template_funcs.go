@@ -192,7 +192,7 @@ var auditTypes = []string{
 	string(cluster.EventRolledBack), string(cluster.EventAwaitingApproval),
 	string(cluster.EventInvalid), string(cluster.EventLeaderMisbehaviour), string(cluster.EventDriftCorrected),
 	string(cluster.EventJobFailed), string(cluster.EventDrained), string(cluster.EventRequestsFailing),
-	string(cluster.EventFault),
+	string(cluster.EventFault), string(cluster.EventURLsMissing),
 	string(cluster.EventReplicaCrashed), string(cluster.EventManualExec), string(cluster.EventPromoted), string(cluster.EventPromotionOverridden),
 }
 

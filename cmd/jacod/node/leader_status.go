@@ -60,9 +60,7 @@ func (t *term) answer(query liveness.StatusQuery) *liveness.LeaderStatus {
 			return liveness.AlertHeartbeats(all), len(all)
 		})
 		t.addSyncStatus(brief)
-		brief.Traffic = slices.DeleteFunc(t.traffic.summaries(), func(s traffic.Summary) bool {
-			return s.Outage == nil && s.LastFailure.IsZero()
-		})
+		brief.Traffic = slices.DeleteFunc(t.traffic.summaries(), func(s traffic.Summary) bool { return !s.HasAlert() })
 	}
 	if version := query.UpgradeVersion; version != "" {
 		brief.UpgradeTurn = t.upgradeTurn.get(version, func() (*liveness.UpgradeTurn, int) {

@@ -22,7 +22,8 @@
 //	JACO_MONTH_SEED   the seed; by default random, or 1 with -short
 //	JACO_MONTH_STEPS  the steps to run with their prerequisites, such as "floor,hung-blog"; by default all
 //
-// With -short, the steps make fewer releases, and the steps that suite teams also plays are skipped.
+// With -short, the steps make fewer releases, and the steps that suite teams also plays are skipped. So is
+// "deleted-rows", which needs several minutes of requests.
 //
 // To add a step, write a function and list it in month_test.go with its prerequisites. A step must work
 // after any other step except "leave", so it ends with all of the cluster's nodes running and no deployment held.

@@ -57,6 +57,7 @@ var steps = []step{
 	{"lost-key", loseRecoveryKey, after{"back-up"}},
 	{"convert", convertFolder, after{"back-up", "third-node"}},
 	{"restore", restoreDatabase, after{"convert"}},
+	{"deleted-rows", deleteRows, after{"convert"}},
 	{"undo-restore", undoRestoreOfImportedVolume, after{"back-up"}},
 	{"move-imported", moveImportedVolume, after{"undo-restore", "second-node"}},
 	{"migration", failMigration, after{"convert"}},

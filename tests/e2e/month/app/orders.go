@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -44,6 +45,9 @@ func handleOrders(mux *http.ServeMux, url string) error {
 	mux.HandleFunc("GET /orders", func(w http.ResponseWriter, r *http.Request) {
 		o.respond(w, r, "SELECT coalesce(string_agg(n::text, ' '), '') FROM rows")
 	})
+	mux.HandleFunc("GET /brands/{id}", func(w http.ResponseWriter, r *http.Request) {
+		o.respond(w, r, "SELECT name FROM brands WHERE id::text = $1", r.PathValue("id"))
+	})
 	mux.HandleFunc("GET /receipts", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, receiptsFile) })
 	return nil
 }
@@ -73,9 +77,13 @@ func (o *orders) place(w http.ResponseWriter, r *http.Request) {
 	o.respond(w, r, "INSERT INTO rows VALUES ($1) RETURNING n::text", number)
 }
 
-// respond answers a request with the single value of a statement.
+// respond answers a request with the single value of a statement, or with status 404 if there is no row.
 func (o *orders) respond(w http.ResponseWriter, r *http.Request, statement string, args ...any) {
 	value, err := o.query(r.Context(), statement, args...)
+	if errors.Is(err, pgx.ErrNoRows) {
+		http.NotFound(w, r)
+		return
+	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return

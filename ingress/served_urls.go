@@ -1,0 +1,89 @@
+package ingress
+
+import (
+	"hash/fnv"
+	"net/http"
+	"path"
+	"sync/atomic"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/traffic"
+)
+
+const (
+	// servedURLSlots is the size of a servedURLs table, which then takes 16 KiB.
+	servedURLSlots = 2048
+	// minuteMask selects the bits of a slot that hold a time, in minutes. The other bits hold a part of the URL's hash.
+	minuteMask = 1<<24 - 1
+)
+
+// servedURLs remembers the URLs that a route has served. That distinguishes a page whose data is gone from a page that
+// has never existed, which a scanner requests. A URL replaces any other URL with the same slot, so a large site keeps a
+// sample of its URLs. The zero value is ready for use, and is safe for concurrent use.
+type servedURLs [servedURLSlots]atomic.Uint64
+
+func minuteOf(now time.Time) uint64 { return uint64(now.Unix()/60) & minuteMask }
+
+func (s *servedURLs) add(url uint64, now time.Time) {
+	slot := &s[url%servedURLSlots]
+	if value := url&^minuteMask | minuteOf(now); slot.Load() != value {
+		slot.Store(value)
+	}
+}
+
+// contains reports whether a URL was served within traffic.ServedURLLifetime.
+func (s *servedURLs) contains(url uint64, now time.Time) bool {
+	value := s[url%servedURLSlots].Load()
+	minutes := (minuteOf(now) - value) & minuteMask
+	return value&^minuteMask == url&^minuteMask && minutes < uint64(traffic.ServedURLLifetime/time.Minute)
+}
+
+func (s *servedURLs) remove(url uint64, now time.Time) {
+	if s.contains(url, now) {
+		s[url%servedURLSlots].Store(0)
+	}
+}
+
+// hashURL returns the same number for a URL on every node, so that the leader can count distinct URLs.
+func hashURL(host, rawPath, query string) uint64 {
+	hash := fnv.New64a()
+	for _, part := range [...]string{host, rawPath, "?", query} {
+		_, _ = hash.Write([]byte(part)) // a hash returns no error
+	}
+	// The last bytes hardly affect the high bits of an FNV hash, but servedURLs compares only those bits.
+	sum := hash.Sum64()
+	return sum ^ sum<<32
+}
+
+// isBuildArtifact reports whether a path names a file that many frameworks rename in each release. Open pages still
+// request the old names afterwards.
+func isBuildArtifact(rawPath string) bool {
+	switch path.Ext(rawPath) {
+	case ".js", ".mjs", ".css", ".map", ".json":
+		return true
+	}
+	return false
+}
+
+// trackURL updates the served URLs of an exchange's route with a response. It counts the request as missing if a served
+// URL has got status 404.
+func (s *Server) trackURL(x *exchange, r *http.Request, status int, now time.Time) {
+	if r.Method != http.MethodGet && r.Method != http.MethodDelete || isBuildArtifact(x.path) {
+		return
+	}
+	if x.route.served.Load() == nil {
+		x.route.served.CompareAndSwap(nil, new(servedURLs))
+	}
+	served := x.route.served.Load()
+	url := hashURL(r.Host, x.path, r.URL.RawQuery)
+	switch {
+	case r.Method == http.MethodDelete:
+		if status < http.StatusBadRequest {
+			served.remove(url, now) // the client has deleted it on purpose
+		}
+	case status/100 == 2, status == http.StatusNotModified:
+		served.add(url, now)
+	case status == http.StatusNotFound && served.contains(url, now):
+		s.failures.addMissing(x, url)
+	}
+}
