@@ -183,7 +183,7 @@ func TestDiskFull(t *testing.T) {
 			}
 		}
 		want := []string{
-			"ready=true \"the disk that holds /var/lib/docker is more than 90% full: run `docker system df` to see Docker's usage; do not prune images, because a waiting replica may need one\"",
+			"ready=true \"the disk that holds /var/lib/docker is more than 90% full: free some space, but do not prune images, because a waiting replica may need one\"",
 			`ready=true ""`,
 		}
 		if diff := cmp.Diff(want, told); diff != "" {

@@ -11,6 +11,8 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/moby/moby/api/pkg/stdcopy"
+
 	"github.com/jaco-sh/jaco/agent/engine"
 )
 
@@ -97,5 +99,21 @@ func TestDecodeLogLimits(t *testing.T) {
 	}
 	if want := []int{engine.MaxLogLineBytes, 5}; !slices.Equal(lengths, want) {
 		t.Errorf("a line above the limit came in pieces of %v bytes, want %v", lengths, want)
+	}
+}
+
+func TestDamagedLogNamesItsRemedy(t *testing.T) {
+	const failure = "Error grabbing logs: unexpected EOF\n" // from Docker 20.10 after a full disk
+	stream := encodeLog([]string{"first"}, false, true)
+	stream = append(stream, byte(stdcopy.Systemerr), 0, 0, 0)
+	stream = binary.BigEndian.AppendUint32(stream, uint32(len(failure)))
+	stream = append(stream, failure...)
+	var lines int
+	err := decodeLog(bytes.NewReader(stream), false, func(engine.LogLine) error {
+		lines++
+		return nil
+	})
+	if lines != 1 || err == nil || !strings.Contains(err.Error(), "restart the service") {
+		t.Errorf("got %d lines and the error %v", lines, err)
 	}
 }

@@ -190,7 +190,7 @@ func (k *collector) pollDisk(ctx context.Context) (full bool) {
 		limit = diskRecovered
 	}
 	// The messages omit the actual usage, because every change of the text costs a raft log entry.
-	const advice = "run `docker system df` to see Docker's usage; do not prune images, because a waiting replica may need one"
+	const advice = "free some space, but do not prune images, because a waiting replica may need one"
 	var now DiskPressure
 	switch {
 	case err != nil:

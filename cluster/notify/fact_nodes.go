@@ -77,6 +77,9 @@ func diskFact(n *cluster.Node) fact {
 	switch {
 	case n.Cause == cluster.NodeDiskLow, n.Cause == cluster.NodeDiskFull:
 		f.value, f.notice.Text = string(n.Cause), fmt.Sprintf("node %s: %s", n.Name, n.Reason)
+		step := status.FullDiskStep()
+		f.notice.Purpose = step.Text
+		f.notice.Command = step.Command
 		if n.Cause == cluster.NodeDiskLow { // after a full disk, Docker's disk is measured later than the other
 			f.delay = diskRecoveryDelay
 		}

@@ -1,6 +1,10 @@
 package notify
 
 import (
+	"crypto/rand"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -24,6 +28,26 @@ func TestReturningNodeNamesHiddenWrites(t *testing.T) {
 		named := strings.Count(text, "Its volume jaco_shop_data.1 may have writes since 2026-03-01 03:15:00 UTC")
 		if named != want || strings.Count(text, "\n") != want {
 			t.Errorf("the message about %s is %q, want %d volumes", node, text, want)
+		}
+	}
+}
+
+// TestFullDiskCommandFindsTheFile runs the printed command on a directory in place of the root file system.
+func TestFullDiskCommandFindsTheFile(t *testing.T) {
+	root := t.TempDir()
+	for name, size := range map[string]int{"debug.log": 24 << 20, "small.log": 1 << 10} {
+		content := make([]byte, size)
+		_, _ = rand.Read(content) // it returns no error; a file system may compress zeros
+		if err := os.WriteFile(filepath.Join(root, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, cause := range []cluster.NodeCause{cluster.NodeDiskLow, cluster.NodeDiskFull} {
+		command := diskFact(&cluster.Node{Name: "n1", Cause: cause}).notice.Command
+		command = strings.Replace(command, " / ", " "+status.ShellQuote(root)+" ", 1)
+		out, err := exec.CommandContext(t.Context(), "sh", "-c", command).Output()
+		if err != nil || !strings.Contains(string(out), "debug.log") || strings.Contains(string(out), "small.log") {
+			t.Errorf("%s: %q: %v\n%s", cause, command, err, out)
 		}
 	}
 }

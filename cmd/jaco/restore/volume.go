@@ -263,7 +263,11 @@ func (r *volumeRestore) describeLoss() []string {
 			fmt.Sprintf("If %s is only cut off, it may still serve the old data, so keep clients away from it.", node),
 		}
 	default:
-		lines = []string{"Later writes will be hidden from the service.", fmt.Sprintf("They stay in %s on node %s.", place, node)}
+		lines = []string{
+			"Later writes will be hidden from the service.",
+			fmt.Sprintf("They stay in %s on node %s.", place, node),
+			"To copy them later, see docs/data/restore.md#recover-the-writes-since-the-backup",
+		}
 	}
 	if b.HostPath != "" {
 		lines = append(lines, "The volume "+b.Volume+" replaces the host path.")

@@ -143,7 +143,7 @@ func ListBackups(out io.Writer, st *status.Status, deployment, format string) er
 		printRestoreCommand(out, c, &volumes[i])
 	}
 	if deployment != cluster.StateBackup {
-		fmt.Fprintln(out, "To extract only a dump or some files, see: jaco bootstrap restore files --help")
+		fmt.Fprintln(out, "To restore only a table or some files, and keep newer writes, see docs/data/restore.md")
 	}
 	return nil
 }
