@@ -64,3 +64,19 @@ func addReplicaFault(d *status.Deployment, service string, health DeploymentHeal
 		d.Unsettled = append(d.Unsettled, fault.FaultID)
 	}
 }
+
+// adviseFreeingDisk replaces the step of each outage and each failing service with the step for a full disk. An outage
+// after a release keeps its rollback. The node has a full disk and a replica of the deployment, or is "".
+func adviseFreeingDisk(d *status.Deployment, node string) {
+	if node == "" {
+		return
+	}
+	for i := range d.Faults {
+		fault := &d.Faults[i]
+		mayBeCausedByDisk := fault.Kind == status.FaultOutage || fault.Kind == status.FaultReplicas
+		if mayBeCausedByDisk && fault.Release == "" {
+			fault.Reason += "\nFirst free some disk space on node " + node + "."
+			fault.Step = status.FullDiskStep()
+		}
+	}
+}
