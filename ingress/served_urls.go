@@ -68,7 +68,8 @@ func isBuildArtifact(rawPath string) bool {
 // trackURL updates the served URLs of an exchange's route with a response. It counts the request as missing if a served
 // URL has got status 404.
 func (s *Server) trackURL(x *exchange, r *http.Request, status int, now time.Time) {
-	if r.Method != http.MethodGet && r.Method != http.MethodDelete || isBuildArtifact(x.path) {
+	isTracked := r.Method == http.MethodGet || r.Method == http.MethodDelete
+	if !isTracked || isBuildArtifact(x.path) {
 		return
 	}
 	if x.route.served.Load() == nil {

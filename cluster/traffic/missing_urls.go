@@ -11,13 +11,13 @@ const ServedURLLifetime = 24 * time.Hour
 // minMissingURLs is the least number of distinct URLs for a warning, so that a single removed page causes no warning.
 const minMissingURLs = 10
 
-// MissingURLs is the warning that many URLs that a service has served before now get status 404. Their rows or files may
-// have been deleted. It is not an outage, because the deletion may be intended.
+// MissingURLs is the warning that a service now returns status 404 for many previously served URLs. Their rows or
+// files may have been deleted. It is not an outage, because the deletion may be intended.
 type MissingURLs struct {
 	// Since is when the first of those responses had arrived, and ServedAt when the requests before them arrived.
 	Since    time.Time `json:"since"`
 	ServedAt time.Time `json:"served_at"`
-	// Share is their part of all requests when the warning began, from 0 to 1.
+	// Share is their fraction of all requests at the start of the warning, from 0 to 1.
 	Share float64 `json:"share"`
 }
 
@@ -31,11 +31,11 @@ func (m *MissingURLs) Reason() string {
 type missingURLWatch struct {
 	warning   *MissingURLs // nil without a warning
 	announced *MissingURLs // the warning of the last event
-	// usualShare is from before the warning, because the usual counts also take the requests during a warning.
+	// usualShare is saved at the start of the warning, because later requests raise the share in history.usual.
 	usualShare float64
 }
 
-// update begins or ends the warning.
+// update sets or clears the warning.
 func (w *missingURLWatch) update(h *history, now time.Time) {
 	if w.warning == nil {
 		w.warning = findMissingURLs(h, now)

@@ -10,7 +10,8 @@ var quarterMissing = repeated(Counts{Requests: 8, Successes: 6, NotFound: 2, Mis
 
 const missingEvent = "web: since 2026-03-01 13:00:05 UTC, at least 10 URLs that were served before get status 404 (25%"
 
-// shopWithDeletedRows returns a shop that has served all requests for an hour, and has had missing URLs for two minutes.
+// shopWithDeletedRows returns a shop that has served all requests for an hour, and has then had missing URLs for two
+// minutes.
 func shopWithDeletedRows(t *testing.T) *shop {
 	s := newShop()
 	s.serve(time.Hour, steady(8, 0))
