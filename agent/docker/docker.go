@@ -276,6 +276,9 @@ func translate(err error) error {
 	case strings.Contains(err.Error(), "No chain/target/match by that name"), strings.Contains(err.Error(), "Chain 'DOCKER"):
 		return engineError{nil, fmt.Errorf("the engine's iptables chains are missing, probably after a firewall reload: "+
 			"restart Docker with `systemctl restart docker` (%w)", engineError{nil, err})}
+	case strings.Contains(err.Error(), "Error grabbing logs"):
+		return engineError{nil, fmt.Errorf("the container's log file may be damaged, for example by a full disk; "+
+			"restart the service to begin a new log: %w", err)}
 	}
 	return engineError{nil, err}
 }

@@ -4,10 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"regexp"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/pkg/stdcopy"
@@ -32,18 +30,11 @@ func decodeLog(stream io.Reader, tty bool, line func(engine.LogLine) error) erro
 	} else {
 		_, err = stdcopy.StdCopy(stdout, stderr, stream) // writes one record at a time
 	}
-	if err != nil && strings.Contains(err.Error(), unreadableLogText) {
-		return fmt.Errorf("the container's log file may be damaged, for example by a full disk; "+
-			"restart the service to begin a new log: %w", err)
-	}
 	if err != nil {
 		return err
 	}
 	return errors.Join(stdout.flush(), stderr.flush())
 }
-
-// unreadableLogText begins the error that the engine sends in a log stream if it cannot read its own file.
-const unreadableLogText = "Error grabbing logs"
 
 // callerError wraps an error from the caller's callback, to distinguish it from the engine's
 // errors.

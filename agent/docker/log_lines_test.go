@@ -113,6 +113,7 @@ func TestDamagedLogNamesItsRemedy(t *testing.T) {
 		lines++
 		return nil
 	})
+	err = translate(err)
 	if lines != 1 || err == nil || !strings.Contains(err.Error(), "restart the service") {
 		t.Errorf("got %d lines and the error %v", lines, err)
 	}
