@@ -35,8 +35,8 @@ const (
 	FormatRelease6 uint32 = 16
 	// FormatRelease7 adds signing.RulesRelease7, rollbacks that only a person can end, and a Hold beside a rollback.
 	FormatRelease7 uint32 = 17
-	// FormatRelease8 adds signing.RulesRelease8, downgrades, EventBooted, CheckState, CheckChange, Volume.Empty
-	// and HostPath.IsFile.
+	// FormatRelease8 adds signing.RulesRelease8, downgrades, EventBooted, CheckState, CheckChange, Volume.Empty,
+	// HostPath.IsFile and CodeMissingURLs.
 	FormatRelease8 uint32 = 18
 	// FormatNewest is the newest format that this version can read.
 	FormatNewest = FormatRelease8

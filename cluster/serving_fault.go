@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,12 +24,28 @@ type ServingFault struct {
 	// Revision is the converged revision whose requests fail, and FailedPercent the share of those requests.
 	Revision      signing.Hash
 	FailedPercent uint32
+	// ServedAt is when the last requests before the fault arrived. It is set only with CodeMissingURLs.
+	ServedAt time.Time
+}
+
+// CodeMissingURLs marks a ServingFault that is only a warning; see traffic.MissingURLs. A service can have this fault
+// in addition to an outage. It is written from FormatRelease8 on.
+const CodeMissingURLs ReasonCode = "missing-urls"
+
+// IsOutage reports whether the fault is the outage of a service.
+func (f *ServingFault) IsOutage() bool { return f.Service != "" && f.Code != CodeMissingURLs }
+
+func (f *ServingFault) key() string {
+	if f.Code == CodeMissingURLs {
+		return serviceKey(f.Deployment, f.Service) + "/" + string(f.Code)
+	}
+	return serviceKey(f.Deployment, f.Service)
 }
 
 func servingFaults() table[ServingFault] {
 	return table[ServingFault]{
 		in:         func(t *tables) *rows { return &t.servingFaults },
-		key:        func(f *ServingFault) string { return serviceKey(f.Deployment, f.Service) },
+		key:        (*ServingFault).key,
 		deployment: func(f *ServingFault) string { return f.Deployment },
 	}
 }
@@ -47,6 +64,13 @@ type RecordServing struct {
 // IsEmpty reports whether the command would change nothing.
 func (c *RecordServing) IsEmpty() bool { return len(c.Ended)+len(c.Begun) == 0 }
 
+// LimitToFormat removes the new faults that a cluster with the given log format cannot store.
+func (c *RecordServing) LimitToFormat(format uint32) {
+	if format < FormatRelease8 {
+		c.Begun = slices.DeleteFunc(c.Begun, func(f ServingFault) bool { return f.Code == CodeMissingURLs })
+	}
+}
+
 // Kind implements Command.
 func (*RecordServing) Kind() CommandKind { return KindRecordServing }
 
@@ -59,7 +83,7 @@ func (c *RecordServing) apply(t *applier) error {
 }
 
 func (t *applier) dropServingFault(f ServingFault) error {
-	return servingFaults().drop(t.tables, serviceKey(f.Deployment, f.Service))
+	return servingFaults().drop(t.tables, f.key())
 }
 
 func (t *applier) putServingFault(f ServingFault) error {
@@ -108,6 +132,7 @@ func (w *encoder) servingFault(f ServingFault) *jacov1.ServingFault {
 		Unserved:      f.Unserved,
 		Revision:      w.hash(f.Revision),
 		FailedPercent: f.FailedPercent,
+		ServedAt:      w.time(f.ServedAt),
 	}
 }
 
@@ -120,6 +145,7 @@ func (r *decoder) servingFault(m *jacov1.ServingFault) ServingFault {
 		Unserved:      m.GetUnserved(),
 		Revision:      r.hash(m.GetRevision()),
 		FailedPercent: m.GetFailedPercent(),
+		ServedAt:      r.time(m.GetServedAt()),
 	}
 }
 

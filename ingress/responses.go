@@ -86,6 +86,13 @@ func (c *failureCounter) addMissing(x *exchange, url uint64) {
 	sample.Failures.RecordMissing(url, x.path)
 }
 
+// addReturned records that a missing URL was served again.
+func (c *failureCounter) addReturned(x *exchange) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sampleLocked(x).Returned++
+}
+
 func (c *failureCounter) sampleLocked(x *exchange) *traffic.ServiceSample {
 	key := cluster.ServiceKey{Deployment: x.route.config.Deployment, Service: x.route.config.Service}
 	if c.byService == nil {
@@ -212,6 +219,7 @@ func (s *Server) TakeResponses() (sample traffic.Sample) {
 			service := serviceSample(key)
 			service.Unavailable = failed.Unavailable
 			service.Missing = failed.Missing
+			service.Returned = failed.Returned
 			service.Failures = failed.Failures
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"hash/fnv"
 	"net/http"
 	"path"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -13,8 +14,11 @@ import (
 const (
 	// servedURLSlots is the size of a servedURLs table, which then takes 16 KiB.
 	servedURLSlots = 2048
-	// minuteMask selects the bits of a slot that hold a time, in minutes. The other bits hold a part of the URL's hash.
-	minuteMask = 1<<24 - 1
+	// A slot holds the time at which a URL was last served, in minutes, a bit for status 404 since then, and a part of
+	// the URL's hash.
+	minuteMask = 1<<23 - 1
+	missingBit = 1 << 23
+	hashMask   = ^uint64(minuteMask | missingBit)
 )
 
 // servedURLs remembers the URLs that a route has served. That distinguishes a page whose data is gone from a page that
@@ -24,19 +28,25 @@ type servedURLs [servedURLSlots]atomic.Uint64
 
 func minuteOf(now time.Time) uint64 { return uint64(now.Unix()/60) & minuteMask }
 
-func (s *servedURLs) add(url uint64, now time.Time) {
+// add records that a URL was served, and reports whether it was missing before.
+func (s *servedURLs) add(url uint64, now time.Time) (wasMissing bool) {
 	slot := &s[url%servedURLSlots]
-	if value := url&^minuteMask | minuteOf(now); slot.Load() != value {
-		slot.Store(value)
+	value := url&hashMask | minuteOf(now)
+	if slot.Load() == value {
+		return false
 	}
+	return slot.Swap(value)&^minuteMask == url&hashMask|missingBit
 }
 
 // contains reports whether a URL was served within traffic.ServedURLLifetime.
 func (s *servedURLs) contains(url uint64, now time.Time) bool {
 	value := s[url%servedURLSlots].Load()
 	minutes := (minuteOf(now) - value) & minuteMask
-	return value&^minuteMask == url&^minuteMask && minutes < uint64(traffic.ServedURLLifetime/time.Minute)
+	return value&hashMask == url&hashMask && minutes < uint64(traffic.ServedURLLifetime/time.Minute)
 }
+
+// markMissing records status 404 for a URL that s contains.
+func (s *servedURLs) markMissing(url uint64) { s[url%servedURLSlots].Or(missingBit) }
 
 func (s *servedURLs) remove(url uint64, now time.Time) {
 	if s.contains(url, now) {
@@ -59,7 +69,12 @@ func hashURL(host, rawPath, query string) uint64 {
 // request the old names afterwards.
 func isBuildArtifact(rawPath string) bool {
 	switch path.Ext(rawPath) {
-	case ".js", ".mjs", ".css", ".map", ".json":
+	case ".js", ".mjs", ".css", ".map":
+		return true
+	}
+	folder, _, _ := strings.Cut(strings.TrimPrefix(rawPath, "/"), "/")
+	switch folder {
+	case "assets", "static", "build", "_next", "_nuxt", "_astro", "_app":
 		return true
 	}
 	return false
@@ -83,8 +98,11 @@ func (s *Server) trackURL(x *exchange, r *http.Request, status int, now time.Tim
 			served.remove(url, now) // the client has deleted it on purpose
 		}
 	case status/100 == 2, status == http.StatusNotModified:
-		served.add(url, now)
+		if served.add(url, now) {
+			s.failures.addReturned(x)
+		}
 	case status == http.StatusNotFound && served.contains(url, now):
+		served.markMissing(url)
 		s.failures.addMissing(x, url)
 	}
 }

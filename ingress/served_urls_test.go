@@ -17,20 +17,23 @@ func TestMissingURLsAreCounted(t *testing.T) {
 	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "old", pages))}})
 
 	status.Store(http.StatusOK)
-	for _, url := range []string{"/products/1", "/item?id=1", "/item?id=2", "/carts/1", "/app.1f2e.js"} {
+	for _, url := range []string{
+		"/products/1", "/products/1.json", "/item?id=1", "/item?id=2", "/carts/1", "/app.1f2e.js", "/assets/1f2e.webp",
+	} {
 		w.get("a.example", url)
 	}
 	w.get("a.example", "/carts/1", func(r *http.Request) { r.Method = http.MethodDelete })
 	status.Store(http.StatusNotModified)
 	w.get("a.example", "/photos/cat.jpg")
-	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "new", pages))}})
+	updated := replica(t, "new", pages)
+	w.set(Config{Routes: []Route{plain("a.example", "/", updated), plain("a.example", "/photos", updated)}})
 
 	status.Store(http.StatusNotFound)
 	for url, want := range map[string]int64{
-		"/products/1": 1, "/item?id=1": 1, "/item?id=2": 1, "/photos/cat.jpg": 1,
+		"/products/1": 1, "/products/1.json": 1, "/item?id=1": 1, "/item?id=2": 1, "/photos/cat.jpg": 1,
 		"/item?id=3": 0, "/wp-login.php": 0, // never served
-		"/carts/1":     0, // deleted on purpose
-		"/app.1f2e.js": 0, // renamed by a release
+		"/carts/1":     0,                         // deleted on purpose
+		"/app.1f2e.js": 0, "/assets/1f2e.webp": 0, // renamed by a release
 	} {
 		w.server.TakeResponses()
 		w.get("a.example", url)
@@ -44,6 +47,14 @@ func TestMissingURLsAreCounted(t *testing.T) {
 	w.get("a.example", "/item?id=2")
 	if got := w.server.TakeResponses()[0].Failures; len(got.MissingURLs) != 2 || got.MissingPaths["/item"] != 2 {
 		t.Errorf("two URLs with one path give %+v", got)
+	}
+
+	status.Store(http.StatusOK)
+	for _, url := range []string{"/item?id=1", "/item?id=1", "/item?id=2", "/item?id=3"} {
+		w.get("a.example", url)
+	}
+	if got := w.server.TakeResponses()[0].Returned; got != 2 {
+		t.Errorf("%d URLs have returned, want 2", got)
 	}
 }
 

@@ -99,6 +99,8 @@ func newTable(config Config, before *table, known map[backendKey]*backend, now t
 			if r != nil {
 				oldPool, oldAuthPool = r.pool, r.authPool
 				served = r.served.Load()
+			} else if root := before.exactRoute(wanted.Domain, "/"); root != nil {
+				served = root.served.Load() // the new route takes over some of its URLs
 			}
 			r = &route{config: *wanted, pool: newPool(&wanted.Target, known), identityHeaders: names}
 			r.served.Store(served)

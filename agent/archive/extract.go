@@ -82,7 +82,8 @@ func (w *worker) scan(ctx context.Context, repository repo.Repository, each func
 		return nil, err
 	}
 	if len(found.missing) > 0 {
-		return nil, fmt.Errorf("the backup has no file or directory %q; paths start at the top of the volume", found.missing[0])
+		return nil, fmt.Errorf("the backup has no file or directory %q; paths start at the top of the volume, "+
+			"and a deleted file is only in older backups", found.missing[0])
 	}
 	return m.RootEntry, nil
 }

@@ -75,7 +75,7 @@ func backupsBeforeUpdate(s *cluster.Snapshot, recorded cluster.DeploymentStatus)
 	var outage time.Time
 	for _, f := range cluster.ServingFaults(s) {
 		isEarlier := outage.IsZero() || f.Since.Before(outage)
-		if f.Deployment == recorded.Name && f.Service != "" && isEarlier {
+		if f.Deployment == recorded.Name && f.IsOutage() && isEarlier {
 			outage = f.Since
 		}
 	}

@@ -177,24 +177,36 @@ func faultName(id status.FaultID) string {
 	return "the fault of the replicas"
 }
 
-// missingURLFacts returns a warning for each service of a deployment that may have lost data. The end of the warning is
-// not reported, because it does not show that the data is back.
+// missingURLFacts returns an alarm for each service of a deployment that has missing URLs, and a recovery once they are
+// served again. A warning that expires is not reported, because that does not show that the data is back.
 func missingURLFacts(d *status.Deployment) (facts []fact) {
 	for i := range d.Services {
-		s := &d.Services[i]
-		if s.MissingURLs == nil {
+		service, m := d.Services[i].Name, d.Services[i].MissingURLs
+		if m == nil {
 			continue
 		}
-		facts = append(facts, fact{
-			subject: "missing-urls/" + d.Name + "/" + s.Name,
-			value:   "since " + s.MissingURLs.Since.UTC().Format(time.RFC3339),
+		f := fact{
+			subject: "missing-urls/" + d.Name + "/" + service,
+			value:   fmt.Sprintf("%d%% since %s", m.Percent, m.Since.UTC().Format(time.RFC3339)),
 			notice: notice{
 				Kind: desired.NoticeDegraded, Deployment: d.Name, Revision: d.Revision,
-				Text: fmt.Sprintf("deployment %s may have lost data: %s: %s",
-					d.DisplayName(), s.Name, s.MissingURLs.Reason),
+				Text:    fmt.Sprintf("deployment %s %s: %s: %s", d.DisplayName(), m.Summary(), service, m.Reason),
 				Purpose: "To see the paths", Command: "jaco status " + d.DisplayName(),
 			},
-		})
+		}
+		switch {
+		case m.Percent == 0:
+			f.healthy = true
+			f.recoveryOnly = true
+			f.notice = notice{
+				Kind: noticeRecovered, Deployment: d.Name, Revision: d.Revision,
+				Text: fmt.Sprintf("deployment %s: %s: %s", d.DisplayName(), service, m.Reason),
+			}
+		case m.Rollback != nil && m.Rollback.Command != "":
+			f.notice.Purpose = m.Rollback.Text
+			f.notice.Command = m.Rollback.Command
+		}
+		facts = append(facts, f)
 	}
 	return facts
 }

@@ -44,7 +44,7 @@ func TestFullDiskCommandFindsTheFile(t *testing.T) {
 	}
 	for _, cause := range []cluster.NodeCause{cluster.NodeDiskLow, cluster.NodeDiskFull} {
 		command := diskFact(&cluster.Node{Name: "n1", Cause: cause}).notice.Command
-		command = strings.Replace(command, " / ", " "+status.ShellQuote(root)+" ", 1)
+		command = strings.Replace(command, " / /var/lib/docker /var/lib/jaco ", " "+status.ShellQuote(root)+" ", 1)
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", command).Output()
 		if err != nil || !strings.Contains(string(out), "debug.log") || strings.Contains(string(out), "small.log") {
 			t.Errorf("%s: %q: %v\n%s", cause, command, err, out)

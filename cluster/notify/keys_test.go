@@ -36,8 +36,10 @@ func TestStoredKeys(t *testing.T) {
 						faultOf(status.FaultCertificate, "a"),
 					}},
 				{Name: "c", Target: "t", Health: status.HealthProgressing, Reason: text,
-					Services: []status.Service{{Name: "web", MissingURLs: &status.MissingURLs{Since: at, Reason: text}}},
-					Actions:  []status.Action{{Tag: "exec/c/db/1", Reason: text, Review: text}}},
+					Services: []status.Service{
+						{Name: "web", MissingURLs: &status.MissingURLs{Since: at, Percent: 25, Reason: text}},
+					},
+					Actions: []status.Action{{Tag: "exec/c/db/1", Reason: text, Review: text}}},
 			},
 			Nodes: []status.Node{
 				{Name: "n1", Availability: "active", Upgrade: &liveness.UpgradeStatus{Version: "v2", GivenUp: true, Reason: text}},
@@ -106,7 +108,7 @@ invalid/c invalid 0100000000000000000000000000000000000000
 job/a/bad failed 2026-03-01T12:00:00Z
 job/a/good Complete
 leader absent 2026-03-01T12:00:00Z
-missing-urls/c/web since 2026-03-01T12:00:00Z
+missing-urls/c/web 25% since 2026-03-01T12:00:00Z
 node/n4 down 2026-03-01T12:00:00Z
 node/n5 ready
 pending/waits awaiting p

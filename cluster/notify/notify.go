@@ -297,8 +297,7 @@ func (n *Notifier) scanEvents(snapshot *cluster.Snapshot) (drift []cluster.Recor
 			return nil, nil
 		case e.Type == cluster.EventDriftCorrected:
 			drift = append(drift, e)
-		case e.Type == cluster.EventRequestsFailing, e.Type == cluster.EventRequestsRecovered,
-			e.Type == cluster.EventURLsMissing:
+		case e.Type == cluster.EventRequestsFailing, e.Type == cluster.EventRequestsRecovered:
 			changed = append(changed, e.Deployment)
 		}
 	}

@@ -40,6 +40,8 @@ type Backup struct {
 	Entries []BackupEntry `json:"entries"`
 	// RestoreSteps describes what a restore needs besides its x-jaco-restore line.
 	RestoreSteps string `json:"restore_steps,omitempty"`
+	// MissingAfter is set during a warning about missing URLs. A later backup may not have their data.
+	MissingAfter *time.Time `json:"missing_after,omitempty"`
 	// Lost is set if no member of the cluster has the volume's data.
 	Lost *LostVolume `json:"lost,omitempty"`
 }

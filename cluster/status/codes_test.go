@@ -37,6 +37,7 @@ func TestCodesAreDocumented(t *testing.T) {
 		submatches(t, "../reason.go", "", `(?:Service|Replica)Reason = "(.*?)"`),
 		[]string{string(CodeNodeStopping), string(CodeNoEngine), string(CodeDiskFull), string(CodeDiskLow), string(CodeNodeSilent)},
 		[]string{string(CodeDataLost), string(CodeDataNodeDown), string(CodeDataNodeRemoved), string(CodeFailingRequests)},
+		[]string{string(CodeMissingURLs)},
 	)
 	documented := submatches(t, "../../docs/reference/states.md", "| Subject | Codes |", "`([a-z-]+)`(?:,| \\|)")
 	documented = slices.DeleteFunc(documented, func(code string) bool { return code == "kind" }) // in the text below the table

@@ -38,7 +38,7 @@ type Service struct {
 	Note string `json:"note"`
 	// LastFailure is set after an outage has ended for lack of requests, until a request is served.
 	LastFailure *time.Time `json:"last_failure,omitempty"`
-	// MissingURLs is set while many URLs that were served before get status 404.
+	// MissingURLs is set for a day after many URLs that were served before have got status 404.
 	MissingURLs *MissingURLs `json:"missing_urls,omitempty"`
 	// FailingPaths lists the paths whose requests have failed most. A reader who may not read logs does not get it.
 	FailingPaths []traffic.FailingPath `json:"failing_paths,omitempty"`
@@ -49,8 +49,20 @@ type Service struct {
 
 // MissingURLs is the warning that a service may have lost data; see traffic.MissingURLs.
 type MissingURLs struct {
-	Since  time.Time `json:"since"`
-	Reason string    `json:"reason"`
+	Since time.Time `json:"since"`
+	// Percent is the share of the requests at the last alarm. It is 0 once the URLs are served again.
+	Percent uint32 `json:"percent"`
+	Reason  string `json:"reason"`
+	// Rollback undoes the release after which the URLs went missing. It is nil if there is no such release.
+	Rollback *Step `json:"rollback,omitempty"`
+}
+
+// Summary returns the words that follow the name of the service or its deployment in a message.
+func (m *MissingURLs) Summary() string {
+	if m.Rollback != nil {
+		return "has missing pages"
+	}
+	return "may have lost data"
 }
 
 // Completed reports whether a service is a job whose replicas have all completed, such as a migration.

@@ -50,6 +50,8 @@ type Counts struct {
 	NotFound int64 `json:"not_found,omitempty"`
 	// Missing is the part of NotFound for URLs that the ingress has served within ServedURLLifetime.
 	Missing int64 `json:"missing,omitempty"`
+	// Returned is the number of missing URLs that the ingress has served again.
+	Returned int64 `json:"returned,omitempty"`
 	// Late is the number of responses to requests that had already counted as unanswered, such as long polls.
 	Late int64 `json:"late,omitempty"`
 	// Abandoned requests matter only while none is served, because a working service can be slower than its clients' patience.
@@ -66,6 +68,7 @@ func (c *Counts) Add(other Counts) {
 	c.Unanswered += other.Unanswered
 	c.NotFound += other.NotFound
 	c.Missing += other.Missing
+	c.Returned += other.Returned
 	c.Late += other.Late
 	c.Abandoned += other.Abandoned
 	c.Unavailable += other.Unavailable
@@ -93,6 +96,7 @@ func (c Counts) halved() Counts {
 		Unanswered:  c.Unanswered / 2,
 		NotFound:    c.NotFound / 2,
 		Missing:     c.Missing / 2,
+		Returned:    c.Returned / 2,
 		Late:        c.Late / 2,
 		Abandoned:   c.Abandoned / 2,
 		Unavailable: c.Unavailable / 2,
@@ -160,7 +164,8 @@ const maxCount = 1 << 32
 func (c Counts) isPossible() bool {
 	isOutOfRange := func(n int64) bool { return n < 0 || n > maxCount }
 	all := []int64{
-		c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound, c.Missing, c.Late, c.Abandoned, c.Unavailable,
+		c.Requests, c.Errors, c.Successes, c.Unanswered, c.NotFound, c.Missing, c.Returned,
+		c.Late, c.Abandoned, c.Unavailable,
 	}
 	return !slices.ContainsFunc(all, isOutOfRange) && c.unserved()+c.Successes <= c.Requests
 }

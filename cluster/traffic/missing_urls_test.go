@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -20,6 +21,12 @@ func shopWithDeletedRows(t *testing.T) *shop {
 	return s
 }
 
+// serveAgain records the requests after a restore.
+func serveAgain(s *shop) {
+	s.serve(time.Minute, repeated(Counts{Requests: 8, Successes: 8, Returned: 1}))
+	s.serve(time.Minute, steady(8, 0))
+}
+
 func TestMissingURLsAreReportedUntilTheyAreServed(t *testing.T) {
 	s := shopWithDeletedRows(t)
 	s.release(2) // restores no data
@@ -28,14 +35,46 @@ func TestMissingURLsAreReportedUntilTheyAreServed(t *testing.T) {
 		t.Errorf("after three hours, the summary is %+v", got)
 	}
 	s.serve(2*time.Minute, steady(8, 0))
-	if got := s.summary(); got.MissingURLs != nil || got.Paths != nil {
+	if got := s.summary().MissingURLs; got.IsResolved() {
+		t.Error("the warning is resolved, although clients have only stopped requesting the URLs")
+	}
+	serveAgain(s)
+	if got := s.summary(); !got.MissingURLs.IsResolved() || got.Paths != nil {
 		t.Errorf("after the restore, the summary is %+v", got)
 	}
 	s.wantEvents(t, missingEvent)
 
 	s.serve(2*time.Hour, steady(8, 0))
 	s.serve(2*time.Minute, quarterMissing)
-	s.wantEvents(t, missingEvent, "web: since 2026-03-01 18:04:05 UTC")
+	s.wantEvents(t, missingEvent, "web: since 2026-03-01 18:06:05 UTC")
+}
+
+func TestMissingURLsHideNoLargerLoss(t *testing.T) {
+	s := shopWithDeletedRows(t)
+	s.serve(5*time.Minute, quarterMissing)
+	s.serve(time.Hour, repeated(Counts{Requests: 8, NotFound: 8, Missing: 8}))
+	s.wantEvents(t, missingEvent, strings.Replace(missingEvent, "25%", "100%", 1))
+}
+
+func TestMissingURLsOutlastTheLeader(t *testing.T) {
+	s := shopWithDeletedRows(t)
+	want := *s.summary().MissingURLs
+	recorded := s.elect()
+	s.serve(time.Hour, steady(8, 0))
+	if got := s.summary().MissingURLs; got == nil || *got != want || len(s.events) > 0 {
+		t.Fatalf("the new leader has the warning %+v and the events %q, want %+v", got, s.events, want)
+	}
+	if changes := s.FaultChanges(s, recorded, s.now); !changes.IsEmpty() {
+		t.Errorf("the new leader records %+v", changes)
+	}
+	serveAgain(s)
+	if recorded = s.recordFaults(recorded); len(recorded) != 1 || !MissingURLsOf(recorded[0]).IsResolved() {
+		t.Errorf("after the restore, the records are %+v", recorded)
+	}
+	s.now = s.now.Add(ServedURLLifetime)
+	if recorded = s.recordFaults(recorded); len(recorded) > 0 {
+		t.Errorf("after a day, the records are %+v", recorded)
+	}
 }
 
 func TestMissingURLsExpireWithoutRequests(t *testing.T) {
@@ -61,6 +100,13 @@ func TestHarmlessMissingURLs(t *testing.T) {
 		"a few removed pages": func(s *shop) {
 			s.missingURLs = minMissingURLs - 1
 			s.serve(time.Hour, quarterMissing)
+		},
+		"a few requests, which can be chance": func(s *shop) {
+			s.serve(90*time.Second, repeated(Counts{Requests: 8, Successes: 7, NotFound: 1, Missing: 1}))
+			s.serve(time.Hour, steady(8, 0))
+		},
+		"private pages, which some clients request without a login": func(s *shop) {
+			s.serve(time.Hour, repeated(Counts{Requests: 9, Successes: 6, NotFound: 3, Missing: 3, Returned: 2}))
 		},
 		"one burst": func(s *shop) {
 			s.serve(2*SampleInterval, repeated(Counts{Requests: 50, NotFound: 50, Missing: 50}))

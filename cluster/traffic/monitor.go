@@ -28,10 +28,10 @@ type Summary struct {
 	Outage *Outage `json:"outage,omitempty"`
 	// LastFailure is set after an outage has ended for lack of requests, until a request is served.
 	LastFailure time.Time `json:"last_failure,omitzero"`
-	// MissingURLs is set while many URLs that were served before get status 404.
+	// MissingURLs is set from a warning about missing URLs until it expires.
 	MissingURLs *MissingURLs `json:"missing_urls,omitempty"`
-	// Paths lists the paths that have failed most in the last Window, or during the outage. With MissingURLs and without
-	// an outage, it lists the paths of those URLs instead.
+	// Paths lists the paths that have failed most in the last Window, or during the outage. During a warning about
+	// missing URLs, and without an outage, it lists the paths of those URLs instead.
 	Paths []FailingPath `json:"paths,omitempty"`
 	// Canary is set during a rollout with x-jaco-canary, once a request has counted.
 	Canary *Canary `json:"canary,omitempty"`
@@ -87,6 +87,7 @@ func (m *Monitor) Record(node string, sample Sample, state State, view *verified
 		if isExpected && in.total() > 0 {
 			s.add(in.Counts, in.Failures, now)
 		}
+		s.missingURLs.returned += in.Returned
 		s.replicas.record(node, in, state, now)
 		if spec, _ := view.Spec(in.Deployment, in.Service, record.Rollout.SpecHash); spec != nil && spec.Canary > 0 {
 			failed = s.compare(node, in, state, &record.Rollout, spec.Canary, now) || failed
@@ -252,7 +253,7 @@ func (s *serviceTraffic) summarize(key cluster.ServiceKey, rollout *cluster.Roll
 		shown = s.history.buckets
 	}
 	switch {
-	case summary.MissingURLs != nil && summary.Outage == nil:
+	case s.missingURLs.isOpen() && summary.Outage == nil:
 		summary.Paths = topPaths(failuresOf(s.history.buckets).MissingPaths)
 	case sum(shown).failed() > 0:
 		summary.Paths = topPaths(failuresOf(shown).Paths)

@@ -7,31 +7,45 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// Inherit continues the outages that earlier leaders have recorded. Call it before the first sample.
+// Inherit continues the outages and warnings that earlier leaders have recorded. Call it before the first sample.
 func (m *Monitor) Inherit(recorded []cluster.ServingFault, now time.Time) {
 	for _, f := range recorded {
 		if f.Service == "" {
 			continue
 		}
 		s := m.service(f.ServiceKey)
+		if f.Code == cluster.CodeMissingURLs {
+			s.missingURLs.set(MissingURLsOf(f))
+			s.missingURLs.announced = s.missingURLs.warning
+			continue
+		}
 		s.inherit(f, now)
 		s.announced = true
 		s.unserved = f.Unserved
 	}
 }
 
-// FaultChanges returns the command that makes the recorded faults of services match the current outages.
+// FaultChanges returns the command that makes the recorded faults of services match the current outages and
+// warnings.
 func (m *Monitor) FaultChanges(state State, recorded []cluster.ServingFault, now time.Time) *cluster.RecordServing {
 	changes := new(cluster.RecordServing)
 	changes.Ended = slices.DeleteFunc(slices.Clone(recorded), func(f cluster.ServingFault) bool { return f.Service == "" })
-	for _, s := range m.Summaries(state, now) {
-		if s.Outage == nil {
-			continue
-		}
-		if known := slices.IndexFunc(changes.Ended, s.Outage.isRecordedBy); known >= 0 {
+	keepOrAdd := func(current cluster.ServingFault, isRecord func(cluster.ServingFault) bool) {
+		if known := slices.IndexFunc(changes.Ended, isRecord); known >= 0 {
 			changes.Ended = slices.Delete(changes.Ended, known, known+1)
 		} else {
-			changes.Begun = append(changes.Begun, s.Outage.ServingFault)
+			changes.Begun = append(changes.Begun, current)
+		}
+	}
+	for _, s := range m.Summaries(state, now) {
+		if s.Outage != nil {
+			keepOrAdd(s.Outage.ServingFault, s.Outage.isRecordedBy)
+		}
+		if s.MissingURLs != nil {
+			warning := s.MissingURLs.record(s.key())
+			keepOrAdd(warning, func(f cluster.ServingFault) bool {
+				return f.ServiceKey == warning.ServiceKey && f.Reason == warning.Reason
+			})
 		}
 	}
 	return changes
@@ -46,7 +60,7 @@ func (o *Outage) isRecordedBy(f cluster.ServingFault) bool {
 	return isSame && f.Unserved == o.Unserved && OutageOf(f).IsPartial() == o.IsPartial()
 }
 
-// Events returns an event for each outage that has begun or ended since the last call, and for each new warning about
+// Events returns an event for each outage that has begun or ended since the last call, and for each new alarm about
 // missing URLs. If active is set, the caller must call Events again after SampleInterval, even without a new sample.
 func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, active bool) {
 	for _, summary := range m.Summaries(state, now) {
@@ -54,7 +68,7 @@ func (m *Monitor) Events(state State, now time.Time) (events []cluster.Event, ac
 		active = active || summary.hasActivity() || s.missing != nil
 		status, _ := state.DeploymentStatus(summary.Deployment)
 		event := cluster.Event{Deployment: summary.Deployment, Service: summary.Service, Revision: status.Converged}
-		if warning := summary.MissingURLs; warning != nil && warning != s.missingURLs.announced {
+		if warning := summary.MissingURLs; s.missingURLs.isOpen() && warning != s.missingURLs.announced {
 			s.missingURLs.announced = warning
 			event.Type = cluster.EventURLsMissing
 			event.Message = summary.Service + ": " + warning.Reason()

@@ -102,7 +102,7 @@ func TestTimeToAlarm(t *testing.T) {
 		{"all hang, and clients keep waiting", mixed(1, visit{unanswered, UnansweredTimeout}), 1, 75 * time.Second},
 		{"a third hang", mixed(1.0/3, visit{unanswered, 10 * time.Second}), 1, 3 * time.Minute},
 		{"a third fail", mixed(1.0/3, visit{outcome: failed}), 1, 3 * time.Minute},
-		{"a fifth are for missing URLs", mixed(0.2, visit{outcome: missing}), 1, 3 * time.Minute},
+		{"a fifth are for missing URLs", mixed(0.2, visit{outcome: missing}), 1, 4 * time.Minute},
 		{"all fail", mixed(1, visit{outcome: failed}), 0.1, 4 * time.Minute},
 		{"all fail", mixed(1, visit{outcome: failed}), 20, 45 * time.Second},
 		{"a third fail", mixed(1.0/3, visit{outcome: failed}), 20, 3 * time.Minute},
@@ -151,17 +151,19 @@ func TestDaysWithFalseAlarms(t *testing.T) {
 		"redirects":                    {mixed(0.5, visit{outcome: redirected}), mixed(1, visit{outcome: redirected})},
 		"a third of the clients leave": {mixed(0.3, visit{abandoned, 2 * time.Second}), ordinary},
 	} {
-		days, bad := simulatedRuns(5, 1000), uint64(0)
-		for seed := range days {
-			if s := newSite(seed); hasFalseAlarm(s, clients) {
-				t.Logf("%s, seed %d: %s", name, seed, s.alarm())
-				bad++
+		t.Run(name, func(t *testing.T) {
+			days, bad := simulatedRuns(5, 1000), uint64(0)
+			for seed := range days {
+				if s := newSite(seed); hasFalseAlarm(s, clients) {
+					t.Logf("seed %d: %s", seed, s.alarm())
+					bad++
+				}
 			}
-		}
-		t.Logf("%s: an alarm on %d of %d days", name, bad, days)
-		if 100*bad >= days {
-			t.Errorf("%s: an alarm on %d of %d days", name, bad, days)
-		}
+			t.Logf("an alarm on %d of %d days", bad, days)
+			if 100*bad >= days {
+				t.Error("want an alarm on less than 1% of the days")
+			}
+		})
 	}
 }
 

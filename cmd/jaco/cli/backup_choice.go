@@ -48,6 +48,10 @@ func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 	if wanted.At.IsZero() && i > 0 {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("This skips the newer backup of %s (verification: %s).", terminal.TimeText(&listed[0].At), listed[0].Verification.Describe()))
 	}
+	if b.MissingAfter != nil && c.At.After(*b.MissingAfter) {
+		c.Warnings = append(c.Warnings, "Warning: URLs went missing after "+terminal.TimeText(b.MissingAfter)+
+			", so this backup may not have their data.")
+	}
 	if b.Lost != nil && b.Lost.BackupAt != nil && b.Lost.BackupAt.Equal(c.At) && clusterID == "" {
 		c.Values = []string{b.Lost.Restore} // the cluster knows of more used values than status lists
 	}
@@ -63,6 +67,30 @@ func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 		c.Values = append(c.Values, line.Setting())
 	}
 	return c, nil
+}
+
+// LastBackupBeforeLoss returns the time of the last good backup from before a warning about missing URLs. It reports
+// false if there is no such warning or backup, or if no backup is newer.
+func LastBackupBeforeLoss(b *status.Backup) (_ time.Time, found bool) {
+	if b.MissingAfter == nil || b.Lost != nil {
+		return time.Time{}, false
+	}
+	hasNewer := false
+	for _, e := range b.Entries {
+		switch {
+		case e.Cluster != "" || e.Verification.Doubtful():
+		case e.At.After(*b.MissingAfter):
+			hasNewer = true
+		default:
+			return e.At, hasNewer
+		}
+	}
+	return time.Time{}, false
+}
+
+// RestoreCommand returns the command that restores the backup of a given time.
+func RestoreCommand(volume string, at time.Time) string {
+	return "jaco bootstrap restore volume " + status.ShellQuote(volume) + " --backup " + at.UTC().Format(SecondFormat)
 }
 
 // maxRestoreValues limits the length of BackupChoice.Values.

@@ -20,6 +20,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 func newRestoreVolume(global *cli.Flags, signer worktree.Signer) *cobra.Command {
@@ -66,9 +67,8 @@ DIR is any directory in the clone. The default is the current directory.`,
 				if backup.cluster == st.Cluster.ID {
 					backup.cluster = ""
 				}
-				if r.choice, err = cli.ChooseBackup(r.backups, wanted, backup.cluster, time.Now()); err != nil {
-					return cli.WithHint(fmt.Errorf("cannot restore %s: %w", r.label(), err),
-						"To list the backups, run: jaco status backups "+r.deployment.DisplayName())
+				if err := r.choose(wanted, backup.cluster, time.Now()); err != nil {
+					return err
 				}
 				if err := r.write(cmd.Context(), cmd.OutOrStdout(), dir); err != nil {
 					return err
@@ -118,6 +118,25 @@ func newVolumeRestore(st *status.Status, data dataArgument) (*volumeRestore, err
 }
 
 func (r *volumeRestore) label() string { return r.deployment.DisplayName() + r.backups.Label() }
+
+// choose selects the backup. There is no default if URLs went missing before the newest backup, because only the user
+// knows whether the restore is meant to bring them back.
+func (r *volumeRestore) choose(wanted *desired.VolumeRestore, clusterID string, now time.Time) (err error) {
+	if r.choice, err = cli.ChooseBackup(r.backups, wanted, clusterID, now); err != nil {
+		return cli.WithHint(fmt.Errorf("cannot restore %s: %w", r.label(), err),
+			"To list the backups, run: jaco status backups "+r.deployment.DisplayName())
+	}
+	isDefault := wanted.At.IsZero() && clusterID == ""
+	before, found := cli.LastBackupBeforeLoss(r.backups)
+	if !isDefault || !found {
+		return nil
+	}
+	err = fmt.Errorf("choose a backup of %s: URLs went missing after %s, so the newest backup may not have their data",
+		r.label(), terminal.TimeText(r.backups.MissingAfter))
+	return cli.WithHint(err,
+		"To restore the last backup from before that, run: "+cli.RestoreCommand(r.label(), before)+" --sign\n"+
+			"To restore the newest backup, run: "+cli.RestoreCommand(r.label(), r.choice.At)+" --sign")
+}
 
 // goneNodes returns a function that reports whether a node is down or has left the cluster.
 func goneNodes(st *status.Status) func(node string) bool {

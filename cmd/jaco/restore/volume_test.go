@@ -12,7 +12,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -56,7 +55,7 @@ func (f *restoreFixture) restore(name string, flags backupFlags) (string, error)
 	if err != nil {
 		return "", err
 	}
-	if r.choice, err = cli.ChooseBackup(r.backups, wanted, flags.cluster, noon.Add(24*time.Hour)); err != nil {
+	if err := r.choose(wanted, flags.cluster, noon.Add(24*time.Hour)); err != nil {
 		return "", err
 	}
 	var out strings.Builder
@@ -184,6 +183,7 @@ func TestRestoreSameBackupAgain(t *testing.T) {
 
 func TestRestoreVolumeChoice(t *testing.T) {
 	lost := func(l status.LostVolume) func(*status.Backup) { return func(b *status.Backup) { b.Lost = &l } }
+	missingAfter := func(at time.Time) func(*status.Backup) { return func(b *status.Backup) { b.MissingAfter = &at } }
 	earlier := noon.Add(-time.Hour)
 	for _, test := range []struct {
 		flags  backupFlags
@@ -198,6 +198,10 @@ func TestRestoreVolumeChoice(t *testing.T) {
 		{change: func(b *status.Backup) { b.Entries = b.Entries[:1] }, want: "no backup has passed verification"},
 		{change: func(b *status.Backup) { b.Volume = "files" }, want: "has backups: shop/files"},
 		{change: func(b *status.Backup) { b.Node = "n3" }, want: "lost unless node n3 returns"},
+		{change: missingAfter(noon), want: "choose a backup of shop/data: URLs went missing after"},
+		{change: missingAfter(noon), flags: backupFlags{time: "2026-11-23T12:00:02"}, want: "may not have their data"},
+		{change: missingAfter(noon.Add(time.Minute)), want: "backup of 2026-11-23 12:00:02"},
+		{change: missingAfter(noon.Add(-3 * time.Hour)), want: "may not have their data"},
 		{change: lost(status.LostVolume{Advice: "reading"}), want: "the newest backup is not known: reading"},
 		{change: lost(status.LostVolume{Listed: true, BackupAt: &earlier, Restore: `{backup: "2026-11-23T11:01"}`}), want: "backup of 2026-11-23 11:00:00"},
 	} {

@@ -153,9 +153,13 @@ func printRestoreCommand(out io.Writer, c *status.Cluster, b *status.Backup) {
 	if b.Lost != nil && !b.Lost.Listed {
 		terminal.Println(out, terminal.Sanitize(fmt.Sprintf("The list may lack the newest backups of %s/%s: %s.", c.DisplayName(b.Deployment), b.Volume, b.Lost.Advice)), "  ")
 	}
-	if b.Deployment != cluster.StateBackup && len(b.Entries) > 0 {
+	label := c.DisplayName(b.Deployment) + b.Label()
+	if before, found := cli.LastBackupBeforeLoss(b); found {
+		fmt.Fprintf(out, "\nURLs went missing after %s. To restore the last backup of %s from before that, run:\n  %s\n",
+			terminal.TimeText(b.MissingAfter), terminal.Sanitize(label), terminal.Sanitize(cli.RestoreCommand(label, before)))
+	} else if b.Deployment != cluster.StateBackup && len(b.Entries) > 0 {
 		fmt.Fprintf(out, "\nTo restore %s, run this in a clone, with the time of any backup:\n  %s\n",
-			terminal.Sanitize(c.DisplayName(b.Deployment)+b.Label()), terminal.Sanitize(restoreCommand(c, b)))
+			terminal.Sanitize(label), terminal.Sanitize(restoreCommand(c, b)))
 	}
 }
 

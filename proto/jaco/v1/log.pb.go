@@ -18,13 +18,12 @@
 package jacov1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -7023,6 +7022,8 @@ type ServingFault struct {
 	// The converged revision whose requests fail.
 	Revision      []byte `protobuf:"bytes,7,opt,name=revision,proto3" json:"revision,omitempty"`
 	FailedPercent uint32 `protobuf:"varint,8,opt,name=failed_percent,json=failedPercent,proto3" json:"failed_percent,omitempty"`
+	// When the last requests before the fault arrived. Set only for the code "missing-urls".
+	ServedAt      *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=served_at,json=servedAt,proto3" json:"served_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7111,6 +7112,13 @@ func (x *ServingFault) GetFailedPercent() uint32 {
 		return x.FailedPercent
 	}
 	return 0
+}
+
+func (x *ServingFault) GetServedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ServedAt
+	}
+	return nil
 }
 
 // ReportBackupChoice records the backup that a node is about to restore. From format 14 on.
@@ -10188,7 +10196,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\alisting\x18\a \x01(\v2\x16.jaco.v1.BackupListingR\alisting\"i\n" +
 	"\rRecordServing\x12+\n" +
 	"\x05ended\x18\x01 \x03(\v2\x15.jaco.v1.ServingFaultR\x05ended\x12+\n" +
-	"\x05begun\x18\x02 \x03(\v2\x15.jaco.v1.ServingFaultR\x05begun\"\x85\x02\n" +
+	"\x05begun\x18\x02 \x03(\v2\x15.jaco.v1.ServingFaultR\x05begun\"\xbe\x02\n" +
 	"\fServingFault\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -10199,7 +10207,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1a\n" +
 	"\bunserved\x18\x06 \x01(\bR\bunserved\x12\x1a\n" +
 	"\brevision\x18\a \x01(\fR\brevision\x12%\n" +
-	"\x0efailed_percent\x18\b \x01(\rR\rfailedPercent\"\x89\x01\n" +
+	"\x0efailed_percent\x18\b \x01(\rR\rfailedPercent\x127\n" +
+	"\tserved_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\bservedAt\"\x89\x01\n" +
 	"\x12ReportBackupChoice\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x16\n" +
@@ -10747,46 +10756,47 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	75,  // 146: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
 	75,  // 147: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
 	103, // 148: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
-	103, // 149: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	103, // 150: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	103, // 151: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	103, // 152: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	82,  // 153: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	103, // 154: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	81,  // 155: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	80,  // 156: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	103, // 157: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	103, // 158: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	83,  // 159: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	103, // 160: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	87,  // 161: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	103, // 162: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
-	86,  // 163: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
-	87,  // 164: jaco.v1.DeploymentStatus.downgraded:type_name -> jaco.v1.KeptService
-	2,   // 165: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 166: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	103, // 167: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	64,  // 168: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	63,  // 169: jaco.v1.ReplicaReport.check:type_name -> jaco.v1.CheckState
-	91,  // 170: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	92,  // 171: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	103, // 172: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	95,  // 173: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	103, // 174: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	103, // 175: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	103, // 176: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	103, // 177: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	103, // 178: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	103, // 179: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	100, // 180: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	55,  // 181: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
-	103, // 182: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
-	103, // 183: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	184, // [184:184] is the sub-list for method output_type
-	184, // [184:184] is the sub-list for method input_type
-	184, // [184:184] is the sub-list for extension type_name
-	184, // [184:184] is the sub-list for extension extendee
-	0,   // [0:184] is the sub-list for field type_name
+	103, // 149: jaco.v1.ServingFault.served_at:type_name -> google.protobuf.Timestamp
+	103, // 150: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	103, // 151: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	103, // 152: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	103, // 153: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	82,  // 154: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	103, // 155: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	81,  // 156: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	80,  // 157: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	103, // 158: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	103, // 159: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	83,  // 160: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	103, // 161: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	87,  // 162: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	103, // 163: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
+	86,  // 164: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
+	87,  // 165: jaco.v1.DeploymentStatus.downgraded:type_name -> jaco.v1.KeptService
+	2,   // 166: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 167: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	103, // 168: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	64,  // 169: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	63,  // 170: jaco.v1.ReplicaReport.check:type_name -> jaco.v1.CheckState
+	91,  // 171: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	92,  // 172: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	103, // 173: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	95,  // 174: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	103, // 175: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	103, // 176: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	103, // 177: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	103, // 178: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	103, // 179: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	103, // 180: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	100, // 181: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	55,  // 182: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	103, // 183: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	103, // 184: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	185, // [185:185] is the sub-list for method output_type
+	185, // [185:185] is the sub-list for method input_type
+	185, // [185:185] is the sub-list for extension type_name
+	185, // [185:185] is the sub-list for extension extendee
+	0,   // [0:185] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }

@@ -156,7 +156,7 @@ func recoverLaterRows(m *month, previous status.Volume) {
 func restoreTable(m *month) {
 	m.SQL(m.database.name, "UPDATE products SET price = 0; DELETE FROM products WHERE id = 2; "+
 		"INSERT INTO products VALUES (3, 30)")
-	runTableRecipe(m, "products")
+	runTableRecipe(m, "products", "")
 	m.mustPrint("jaco bootstrap restore files "+m.database.qualifiedName()+" --target ~/nas.yaml", `(?m)^data .* dump `)
 	if got := m.SQL(m.database.name, "SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM products"); got != "1=10 2=20 3=30" {
 		m.t.Errorf("the restored table has the rows %q", got)
@@ -167,11 +167,11 @@ func restoreTable(m *month) {
 	checkOrders(m)
 }
 
-// runTableRecipe restores one table from the newest backup with the manual's commands.
-func runTableRecipe(m *month, table string) {
+// runTableRecipe restores one table with the manual's commands. If backupFlag is empty, it uses the newest backup.
+func runTableRecipe(m *month, table, backupFlag string) {
 	node, id := m.RunningContainer(m.database.name, "db")
 	placeholders := strings.NewReplacer("shop/data", m.database.qualifiedName()+"/data", "products", table,
-		"-U app -d app", "-h 127.0.0.1 -U postgres -d postgres")
+		"-U app -d app", "-h 127.0.0.1 -U postgres -d postgres", "--to ~/out", "--to ~/out "+backupFlag)
 	for _, heading := range []string{"Extract one file", "Restore one table"} {
 		for _, line := range stage.SectionCommands(m.t, "docs/data/restore.md", heading) {
 			m.mustPrint(fmt.Sprintf("export DOCKER_HOST=%s db=%s; %s", node.Engine.Host(), id, placeholders.Replace(line)), "")

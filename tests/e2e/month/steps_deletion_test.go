@@ -17,7 +17,8 @@ import (
 const brandCount = 30
 
 // deleteRows deletes half of a table while visitors read its pages, and a scanner requests others. The chat must
-// report that once, and the manual's commands must return the rows.
+// report that once. Although the newest backup has the damage, the printed and the manual's commands must return the
+// rows.
 func deleteRows(m *month) {
 	stage.Full(m.t)
 	chat := m.NewChat(m.root)
@@ -48,12 +49,20 @@ func deleteRows(m *month) {
 	m.t.Logf("after %s:\n%s", time.Since(began).Round(time.Second), message)
 	shown := m.mustPrint(printedCommand(m, message, "To see the paths"),
 		`(?s)Failing +web: \d+ for "/brands/\d*[02468]".*Warning .*`)[0]
-	m.mustPrint(printedCommand(m, shown, "To list the backups"), m.database.qualifiedName()+`/data `)
+	backUpNow(m)
+	backupFlag := m.mustPrint(printedCommand(m, shown, "To list the backups"),
+		`URLs went missing after .*\n.*/data'? (--backup \S+)`)[1]
+	m.mustPrint("jaco bootstrap restore volume "+m.database.qualifiedName()+"/data 2>&1 || true",
+		`(?s)choose a backup .*from before that, run: [^\n]*`+backupFlag)
 
-	runTableRecipe(m, "brands")
+	runTableRecipe(m, "brands", backupFlag)
 	if served := visitBrands(m); served != brandCount {
 		m.t.Errorf("after the restore, %d of %d pages are served", served, brandCount)
 	}
+	rig.Eventually(m.t, waitTimeout, "a notification about the returned pages", func(context.Context) (bool, string) {
+		visitBrands(m)
+		return len(chat.Messages("are served again")) == 1, strings.Join(chat.Messages(""), "\n")
+	}, m)
 	m.shop.waitForStatus("to lose its warning", func(d *status.Deployment) bool { return len(d.Warnings) == 0 })
 	if messages := chat.Messages(alarm); len(messages) != 1 {
 		m.t.Errorf("the team got %d notifications: %q", len(messages), messages)
