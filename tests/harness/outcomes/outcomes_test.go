@@ -86,7 +86,9 @@ func TestNearlyFullDiskWarns(t *testing.T) {
 	w, low := newWorld(t), node("n2", cluster.NodeReady)
 	low.Cause, low.Reason = cluster.NodeDiskLow, "the disk is more than 90% full"
 	w.apply(&cluster.UpdateNode{Node: low})
-	if got := w.Status().Cluster.WarningDetails; !slices.Contains(got, status.Warning{Code: status.CodeDiskLow, Message: "node n2: " + low.Reason}) {
+	message := "node n2: " + low.Reason + ". " + status.FullDiskStep().String()
+	want := status.Warning{Code: status.CodeDiskLow, Message: message}
+	if got := w.Status().Cluster.WarningDetails; !slices.Contains(got, want) {
 		t.Errorf("warnings = %v", got)
 	}
 }
