@@ -65,8 +65,8 @@ func (m MissingURLs) record(key cluster.ServiceKey) cluster.ServingFault {
 
 // missingURLWatch decides whether one service has the warning MissingURLs.
 //
-// Only URLs that are served again resolve a warning. Fewer requests for them prove nothing, because clients stop
-// following the links to deleted pages, and an ingress forgets its URLs when it restarts.
+// Only URLs that are served again resolve a warning. A lower share is not enough, because clients stop following the
+// links to deleted pages, and an ingress forgets its URLs when it restarts.
 type missingURLWatch struct {
 	warning   *MissingURLs // nil without a warning; replaced on every change
 	announced *MissingURLs // the warning of the last event
@@ -88,7 +88,7 @@ func (w *missingURLWatch) update(h *history, now time.Time) {
 		}
 		return
 	}
-	// The times stay those of the first loss, because only a backup from before that has all data.
+	// Keep the times of the first loss, because only a backup from before that has all data.
 	changed := *w.warning
 	if worse := findMissingURLs(h, changed.share()+riseMargin, now); worse != nil {
 		changed.Percent = worse.Percent
