@@ -24,7 +24,7 @@ type ServingFault struct {
 	// Revision is the converged revision whose requests fail, and FailedPercent the share of those requests.
 	Revision      signing.Hash
 	FailedPercent uint32
-	// ServedAt is when the last requests before the fault arrived. It is set only with CodeMissingURLs.
+	// ServedAt is when the missing URLs were last served. It is set only with CodeMissingURLs.
 	ServedAt time.Time
 }
 

@@ -82,6 +82,8 @@ type match struct {
 	table *table // the table that was searched
 	route *route // nil if no route matches
 	path  string // the raw path that the service receives
+	// clientPath is the raw path that the client has sent. It differs from path with strip_path.
+	clientPath string
 	// others are the other routes with an allow list, a rate limit or a login that the service could
 	// take the request for.
 	others []*route
@@ -89,7 +91,7 @@ type match struct {
 
 // match looks up a raw path in the trie of one host.
 func (n *node) match(path string) match {
-	m := match{route: n.route, path: path}
+	m := match{route: n.route, path: path, clientPath: path}
 	if len(n.children) == 0 {
 		return m
 	}

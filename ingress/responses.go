@@ -78,12 +78,12 @@ func (c *failureCounter) addUnavailable(x *exchange) {
 }
 
 // addMissing records status 404 for a URL that the route has served before. The parameter url is from hashURL.
-func (c *failureCounter) addMissing(x *exchange, url uint64) {
+func (c *failureCounter) addMissing(x *exchange, url uint64, servedAt time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	sample := c.sampleLocked(x)
 	sample.Missing++
-	sample.Failures.RecordMissing(url, x.path)
+	sample.Failures.RecordMissing(url, x.clientPath, servedAt)
 }
 
 // addReturned records that a missing URL was served again.

@@ -14,11 +14,11 @@ import (
 const (
 	// servedURLSlots is the size of a servedURLs table, which then takes 16 KiB.
 	servedURLSlots = 2048
-	// A slot holds the time at which a URL was last served, in minutes, a bit for status 404 since then, and a part of
+	// A slot holds the time at which a URL was last served, in seconds, a bit for status 404 since then, and a part of
 	// the URL's hash.
-	minuteMask = 1<<23 - 1
-	missingBit = 1 << 23
-	hashMask   = ^uint64(minuteMask | missingBit)
+	secondMask = 1<<28 - 1
+	missingBit = 1 << 28
+	hashMask   = ^uint64(secondMask | missingBit)
 )
 
 // servedURLs remembers the URLs that a route has served. That distinguishes a page whose data is gone from a page that
@@ -26,30 +26,33 @@ const (
 // sample of its URLs. The zero value is ready for use, and is safe for concurrent use.
 type servedURLs [servedURLSlots]atomic.Uint64
 
-func minuteOf(now time.Time) uint64 { return uint64(now.Unix()/60) & minuteMask }
+func secondOf(now time.Time) uint64 { return uint64(now.Unix()) & secondMask }
 
 // add records that a URL was served, and reports whether it was missing before.
 func (s *servedURLs) add(url uint64, now time.Time) (wasMissing bool) {
 	slot := &s[url%servedURLSlots]
-	value := url&hashMask | minuteOf(now)
+	value := url&hashMask | secondOf(now)
 	if slot.Load() == value {
 		return false
 	}
-	return slot.Swap(value)&^minuteMask == url&hashMask|missingBit
+	return slot.Swap(value)&^secondMask == url&hashMask|missingBit
 }
 
-// contains reports whether a URL was served within traffic.ServedURLLifetime.
-func (s *servedURLs) contains(url uint64, now time.Time) bool {
+// lastServed returns when a URL was last served, if that was within traffic.ServedURLLifetime.
+func (s *servedURLs) lastServed(url uint64, now time.Time) (_ time.Time, found bool) {
 	value := s[url%servedURLSlots].Load()
-	minutes := (minuteOf(now) - value) & minuteMask
-	return value&hashMask == url&hashMask && minutes < uint64(traffic.ServedURLLifetime/time.Minute)
+	age := time.Duration((secondOf(now)-value)&secondMask) * time.Second
+	if value&hashMask != url&hashMask || age >= traffic.ServedURLLifetime {
+		return time.Time{}, false
+	}
+	return now.Truncate(time.Second).Add(-age), true
 }
 
-// markMissing records status 404 for a URL that s contains.
+// markMissing records status 404 for a URL that lastServed has found.
 func (s *servedURLs) markMissing(url uint64) { s[url%servedURLSlots].Or(missingBit) }
 
 func (s *servedURLs) remove(url uint64, now time.Time) {
-	if s.contains(url, now) {
+	if _, found := s.lastServed(url, now); found {
 		s[url%servedURLSlots].Store(0)
 	}
 }
@@ -84,14 +87,14 @@ func isBuildArtifact(rawPath string) bool {
 // URL has got status 404.
 func (s *Server) trackURL(x *exchange, r *http.Request, status int, now time.Time) {
 	isTracked := r.Method == http.MethodGet || r.Method == http.MethodDelete
-	if !isTracked || isBuildArtifact(x.path) {
+	if !isTracked || isBuildArtifact(x.clientPath) {
 		return
 	}
 	if x.route.served.Load() == nil {
 		x.route.served.CompareAndSwap(nil, new(servedURLs))
 	}
 	served := x.route.served.Load()
-	url := hashURL(r.Host, x.path, r.URL.RawQuery)
+	url := hashURL(r.Host, x.clientPath, r.URL.RawQuery)
 	switch {
 	case r.Method == http.MethodDelete:
 		if status < http.StatusBadRequest {
@@ -101,8 +104,10 @@ func (s *Server) trackURL(x *exchange, r *http.Request, status int, now time.Tim
 		if served.add(url, now) {
 			s.failures.addReturned(x)
 		}
-	case status == http.StatusNotFound && served.contains(url, now):
-		served.markMissing(url)
-		s.failures.addMissing(x, url)
+	case status == http.StatusNotFound:
+		if servedAt, found := served.lastServed(url, now); found {
+			served.markMissing(url)
+			s.failures.addMissing(x, url, servedAt)
+		}
 	}
 }

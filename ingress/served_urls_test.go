@@ -26,7 +26,9 @@ func TestMissingURLsAreCounted(t *testing.T) {
 	status.Store(http.StatusNotModified)
 	w.get("a.example", "/photos/cat.jpg")
 	updated := replica(t, "new", pages)
-	w.set(Config{Routes: []Route{plain("a.example", "/", updated), plain("a.example", "/photos", updated)}})
+	photos := plain("a.example", "/photos", updated)
+	photos.StripPath = true
+	w.set(Config{Routes: []Route{plain("a.example", "/", updated), photos}})
 
 	status.Store(http.StatusNotFound)
 	for url, want := range map[string]int64{
@@ -63,10 +65,10 @@ func TestServedURLsExpire(t *testing.T) {
 	url := hashURL("a.example", "/", "")
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	served.add(url, now)
-	if !served.contains(url, now.Add(traffic.ServedURLLifetime-time.Minute)) {
-		t.Error("the URL has expired too early")
+	if at, _ := served.lastServed(url, now.Add(traffic.ServedURLLifetime-time.Second)); !at.Equal(now) {
+		t.Errorf("the URL was last served at %s, want %s", at, now)
 	}
-	if served.contains(url, now.Add(traffic.ServedURLLifetime)) {
+	if _, found := served.lastServed(url, now.Add(traffic.ServedURLLifetime)); found {
 		t.Error("the URL has not expired")
 	}
 }
@@ -82,7 +84,7 @@ func TestServedURLsKeepASample(t *testing.T) {
 	}
 	kept := 0
 	for id := range products {
-		if !served.contains(product(id), now) {
+		if _, found := served.lastServed(product(id), now); !found {
 			continue
 		}
 		kept++
@@ -96,7 +98,7 @@ func TestServedURLsKeepASample(t *testing.T) {
 }
 
 func TestTrackingAllocatesNothing(t *testing.T) {
-	x := &exchange{match: match{route: new(route), path: "/products/1"}}
+	x := &exchange{match: match{route: new(route), clientPath: "/products/1"}}
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://a.example/products/1?page=2", nil)
 	if err != nil {
 		t.Fatal(err)

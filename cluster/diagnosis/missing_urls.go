@@ -46,6 +46,10 @@ func describeMissingURLs(d *status.Deployment, service string, warning traffic.M
 	if release == nil || warning.IsResolved() {
 		return m
 	}
+	recorded, _ := finder.snapshot.DeploymentStatus(d.Name)
+	if release.Revision == recorded.Converged && warning.ServedAt.After(recorded.ConvergedAt) {
+		return m // the release has served these URLs
+	}
 	m.Reason += "; this began after release " + release.Revision.Short()
 	if !finder.isRolledBack(d.Name) {
 		m.Rollback = new(rollbackFrom(d, service, release, finder.hold))

@@ -203,6 +203,7 @@ func missingURLFacts(d *status.Deployment) (facts []fact) {
 				Text: fmt.Sprintf("deployment %s: %s: %s", d.DisplayName(), service, m.Reason),
 			}
 		case m.Rollback != nil && m.Rollback.Command != "":
+			f.notice.Text += "\nIf a rollback does not bring the pages back, their data may have been deleted."
 			f.notice.Purpose = m.Rollback.Text
 			f.notice.Command = m.Rollback.Command
 		}

@@ -50,7 +50,7 @@ type Service struct {
 // MissingURLs is the warning that a service may have lost data; see traffic.MissingURLs.
 type MissingURLs struct {
 	Since time.Time `json:"since"`
-	// Percent is the share of the requests at the last alarm. It is 0 once the URLs are served again.
+	// Percent is the share of the requests at the alarm. It is 0 once the URLs are served again.
 	Percent uint32 `json:"percent"`
 	Reason  string `json:"reason"`
 	// Rollback undoes the release after which the URLs went missing. It is nil if there is no such release.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/display"
 )
@@ -27,6 +28,8 @@ type Failures struct {
 	// whole URL, because URLs that differ only in their queries have the same path.
 	MissingURLs  map[uint64]int64 `json:"missing_urls,omitempty"`
 	MissingPaths map[string]int64 `json:"missing_paths,omitempty"`
+	// MissingServedAt is the last time at which any of those URLs was served.
+	MissingServedAt time.Time `json:"missing_served_at,omitzero"`
 }
 
 // FailingPath is the number of failed requests for a path.
@@ -42,8 +45,9 @@ func (f *Failures) Record(status int, path string) {
 	f.Paths = addPath(f.Paths, path, 1)
 }
 
-// RecordMissing counts a request for a missing URL, which the caller has hashed.
-func (f *Failures) RecordMissing(url uint64, path string) {
+// RecordMissing counts a request for a missing URL, which the caller has hashed and has last served at servedAt.
+func (f *Failures) RecordMissing(url uint64, path string, servedAt time.Time) {
+	f.addServedAt(servedAt)
 	f.MissingURLs = addBounded(f.MissingURLs, url, 1)
 	f.MissingPaths = addPath(f.MissingPaths, path, 1)
 }
@@ -61,6 +65,13 @@ func (f *Failures) Add(other Failures) {
 	}
 	for _, path := range byFrequency(other.MissingPaths) {
 		f.MissingPaths = addPath(f.MissingPaths, path, other.MissingPaths[path])
+	}
+	f.addServedAt(other.MissingServedAt)
+}
+
+func (f *Failures) addServedAt(at time.Time) {
+	if at.After(f.MissingServedAt) {
+		f.MissingServedAt = at
 	}
 }
 

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,6 +30,7 @@ type shop struct {
 	events   []string // the messages of all events
 	// The requests for missing URLs take turns among missingURLs distinct URLs. missingRequests counts them.
 	missingURLs, missingRequests uint64
+	missingServedAt              time.Time // when those URLs were last served; just now if zero
 }
 
 // newShop returns a cluster in which revision 1 has converged.
@@ -90,7 +92,7 @@ func (s *shop) record(c Counts, canary map[string]Counts) bool {
 	for range c.Missing {
 		url := s.missingRequests % s.missingURLs
 		s.missingRequests++
-		sample.Failures.RecordMissing(url, fmt.Sprint("/products/", url))
+		sample.Failures.RecordMissing(url, fmt.Sprint("/products/", url), cmp.Or(s.missingServedAt, s.now))
 	}
 	return s.Record("n1", Sample{sample}, s, s.view, s.now)
 }

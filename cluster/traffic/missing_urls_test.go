@@ -1,7 +1,6 @@
 package traffic
 
 import (
-	"strings"
 	"testing"
 	"time"
 )
@@ -53,7 +52,47 @@ func TestMissingURLsHideNoLargerLoss(t *testing.T) {
 	s := shopWithDeletedRows(t)
 	s.serve(5*time.Minute, quarterMissing)
 	s.serve(time.Hour, repeated(Counts{Requests: 8, NotFound: 8, Missing: 8}))
-	s.wantEvents(t, missingEvent, strings.Replace(missingEvent, "25%", "100%", 1))
+	s.wantEvents(t, missingEvent, "web: since 2026-03-01 13:07:05 UTC")
+}
+
+func TestMissingURLsOnAQuietSiteWereLostEarlier(t *testing.T) {
+	s := newShop()
+	s.missingServedAt = s.now
+	s.serve(time.Hour, steady(8, 0))
+	s.serve(2*time.Minute, quarterMissing)
+	if got := s.summary().MissingURLs; got == nil || !got.ServedAt.Equal(s.missingServedAt) {
+		t.Errorf("the warning is %+v, but the URLs were last served at %s", got, s.missingServedAt)
+	}
+}
+
+// After a reboot, the ingress does not know the missing URLs.
+func TestMissingURLsAfterAReboot(t *testing.T) {
+	quarterNotFound := repeated(Counts{Requests: 8, Successes: 6, NotFound: 2})
+	s := shopWithDeletedRows(t)
+	s.elect()
+	s.release(2) // restores no data
+	s.serve(time.Hour, quarterNotFound)
+	if s.summary().MissingURLs.IsResolved() {
+		t.Error("the warning is resolved, although the URLs still get status 404")
+	}
+	s.release(3)
+	s.serve(2*time.Minute, steady(8, 0))
+	if !s.summary().MissingURLs.IsResolved() {
+		t.Error("the warning has outlasted a restore")
+	}
+
+	s = shopWithDeletedRows(t)
+	s.elect()
+	s.serve(time.Hour, quarterNotFound)
+	s.serve(2*time.Minute, quarterMissing)
+	s.wantEvents(t, "web: since 2026-03-01 14:02:05 UTC")
+}
+
+func TestMissingURLsAreNotReportedAgainByANewLeader(t *testing.T) {
+	s := shopWithDeletedRows(t)
+	s.elect()
+	s.serve(time.Hour, quarterMissing)
+	s.wantEvents(t)
 }
 
 func TestMissingURLsOutlastTheLeader(t *testing.T) {

@@ -229,7 +229,8 @@ func (s *serviceTraffic) summarize(key cluster.ServiceKey, rollout *cluster.Roll
 	s.followRollout(rollout)
 	bad := s.replicas.bad(state, now)
 	s.update(rollout, bad, now)
-	s.missingURLs.update(&s.history, now)
+	status, _ := state.DeploymentStatus(key.Deployment)
+	s.missingURLs.update(&s.history, status.Converged, now)
 	shown := s.history.recent(now)
 	summary := Summary{Deployment: key.Deployment, Service: key.Service, LastFailure: s.lastFailure}
 	summary.Recent = s.history.recentTotals(now)

@@ -15,8 +15,7 @@ func (m *Monitor) Inherit(recorded []cluster.ServingFault, now time.Time) {
 		}
 		s := m.service(f.ServiceKey)
 		if f.Code == cluster.CodeMissingURLs {
-			s.missingURLs.set(MissingURLsOf(f))
-			s.missingURLs.announced = s.missingURLs.warning
+			s.missingURLs.inherit(f)
 			continue
 		}
 		s.inherit(f, now)

@@ -92,8 +92,13 @@ func renderFailingPaths(out io.Writer, d *status.Deployment, service string) {
 		if service != "" && s.Name != service {
 			continue
 		}
+		note := ""
+		hasOutage := d.MayHave(status.FaultID{Kind: status.FaultOutage, Object: s.Name})
+		if s.MissingURLs != nil && s.MissingURLs.Percent > 0 && !hasOutage {
+			note = ", with status 404"
+		}
 		for _, p := range s.FailingPaths {
-			fmt.Fprintf(out, "%s%s: %d for %q\n", label, s.Name, p.Failed, p.Path)
+			fmt.Fprintf(out, "%s%s: %d for %q%s\n", label, s.Name, p.Failed, p.Path, note)
 			label = strings.Repeat(" ", labelWidth)
 		}
 	}

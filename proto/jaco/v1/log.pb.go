@@ -7022,7 +7022,7 @@ type ServingFault struct {
 	// The converged revision whose requests fail.
 	Revision      []byte `protobuf:"bytes,7,opt,name=revision,proto3" json:"revision,omitempty"`
 	FailedPercent uint32 `protobuf:"varint,8,opt,name=failed_percent,json=failedPercent,proto3" json:"failed_percent,omitempty"`
-	// When the last requests before the fault arrived. Set only for the code "missing-urls".
+	// When the missing URLs were last served. Set only for the code "missing-urls".
 	ServedAt      *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=served_at,json=servedAt,proto3" json:"served_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
