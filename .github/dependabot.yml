@@ -6,8 +6,12 @@ updates:
     groups:
       modules:
         update-types: [minor, patch]
-        # raft 1.8.0 does not compile with raft-boltdb 2.3.1, and would block the whole group.
-        exclude-patterns: ["github.com/hashicorp/raft*"]
+        # The newest versions of these modules would block the whole group; see CONTRIBUTING.md.
+        exclude-patterns:
+          - "github.com/hashicorp/raft*"
+          - "github.com/quic-go/*"
+          - "github.com/compose-spec/*"
+          - "github.com/mattn/go-shellwords"
   - package-ecosystem: gomod
     directories: ["/build/tools/*"]
     schedule: {interval: monthly}

@@ -262,4 +262,4 @@ case ${1:-} in
     ;;
 esac
 install_missing
-command -v go >/dev/null || die "go is not on the path: install Go 1.26 from https://go.dev/dl/"
+command -v go >/dev/null || die "go is not on the path: install Go 1.27 from https://go.dev/dl/"

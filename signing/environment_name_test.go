@@ -78,7 +78,7 @@ func TestTrustEnvironments(t *testing.T) {
 		t.Errorf("privileges: %s", got)
 	}
 	for text, want := range map[string]string{
-		"environments: [a--b]":                                                                                                      "invalid environment name",
+		"environments: [a--b]": "invalid environment name",
 		`  - {paths: ["deployments/**"], environments: [prod]}`:                                                                     "is not declared",
 		"environments: [a]\nallow: [{deployment: shop, environments: [], privileges: []}]":                                          "the list is empty",
 		"environments: [a]\nclusters: {x: {id: abc, environments: [a]}}":                                                            "16 lower-case",
