@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
+	"syscall"
 )
 
 // LoopbackPort picks from this range, which is below Linux's ephemeral ports.
@@ -44,6 +45,9 @@ func LoopbackAddress(t TB) string {
 }
 
 func isFree(t TB, port string) bool {
+	// A child process holds copies of all sockets until it calls exec, which would keep the port in use.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	var config net.ListenConfig
 	at := net.JoinHostPort("0.0.0.0", port)
 	packets, err := config.ListenPacket(t.Context(), "udp4", at)
