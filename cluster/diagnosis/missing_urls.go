@@ -41,7 +41,9 @@ func addMissingURLs(document *status.Status, finder *outageFinder) (open []statu
 
 func describeMissingURLs(d *status.Deployment, service string, warning traffic.MissingURLs,
 	finder *outageFinder) *status.MissingURLs {
-	m := &status.MissingURLs{Since: warning.Since, Percent: warning.Percent, Reason: warning.Reason()}
+	m := &status.MissingURLs{
+		Since: warning.Since, Percent: warning.Percent, Reason: warning.Reason(), Code: status.CodeMissingURLs,
+	}
 	release := finder.releaseBefore(d.Name, warning.Since, warning.ServedAt)
 	if release == nil || warning.IsResolved() {
 		return m

@@ -53,6 +53,7 @@ type MissingURLs struct {
 	// Percent is the share of the requests at the alarm. It is 0 once the URLs are served again.
 	Percent uint32 `json:"percent"`
 	Reason  string `json:"reason"`
+	Code    Code   `json:"code"` // always CodeMissingURLs
 	// Rollback undoes the release after which the URLs went missing. It is nil if there is no such release.
 	Rollback *Step `json:"rollback,omitempty"`
 }
