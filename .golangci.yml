@@ -87,6 +87,9 @@ linters:
       # what follows it.
       - path: ^cmd/jaco/show/render\.go$
         linters: [exhaustive]
+      # age deprecates X25519 and SSH keys, but released secrets, backups and nodes use them.
+      - linters: [staticcheck]
+        text: "^SA1019: filippo.io/age.*not post-quantum"
       - path: _test\.go
         linters: [funlen, errcheck, noctx, unparam, containedctx, bodyclose, errorlint, dupword]
 formatters:
