@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -31,10 +32,11 @@ func addMissingURLs(document *status.Status, finder *outageFinder) (open []statu
 		if warning.IsResolved() {
 			continue
 		}
-		shown := status.Warning{Code: status.CodeMissingURLs, Message: missingURLMessage(d, s, finder.view)}
+		owners := dataOwners(finder.view, d.Name)
+		shown := status.Warning{Code: status.CodeMissingURLs, Message: missingURLMessage(d, s, owners, finder.view)}
 		d.Warnings = append(d.Warnings, shown)
 		open = append(open, shown)
-		markSuspectBackups(document.Backups, d.Name, warning)
+		markSuspectBackups(document.Backups, owners, warning)
 	}
 	return open
 }
@@ -59,13 +61,13 @@ func describeMissingURLs(d *status.Deployment, service string, warning traffic.M
 	return m
 }
 
-// missingURLMessage returns the text of the warning about a service.
-func missingURLMessage(d *status.Deployment, s *status.Service, view *verified.View) string {
+// missingURLMessage returns the text of the warning about a service. The owners are from dataOwners.
+func missingURLMessage(d *status.Deployment, s *status.Service, owners []string, view *verified.View) string {
 	m := s.MissingURLs
 	message := d.DisplayName() + "/" + s.Name + " " + m.Summary() + ": " + m.Reason + ". "
-	if hasData(view, d.Name) {
+	if len(owners) > 0 {
 		message += "If rows or files were deleted by mistake, restore only those, as docs/data/restore.md describes. " +
-			"To list the backups, run: jaco status backups " + d.DisplayName()
+			"To list the backups, run: " + listBackupsCommand(owners, view)
 	} else {
 		message += "The deployment has no volume. Files that were only in a container are lost when it is replaced."
 	}
@@ -75,26 +77,26 @@ func missingURLMessage(d *status.Deployment, s *status.Service, view *verified.V
 	return message
 }
 
-// hasData reports whether a service of the deployment has a writable volume or host path. The view may be nil.
-func hasData(view *verified.View, deployment string) bool {
-	if view == nil || view.Deployments[deployment] == nil || view.Deployments[deployment].Desired == nil {
-		return true // unknown
+// listBackupsCommand returns the command line that lists each backup of a few deployments. For more deployments, the
+// command shows the summary of all backups.
+func listBackupsCommand(deployments []string, view *verified.View) string {
+	const command, maxDeployments = "jaco status backups", 3
+	if len(deployments) > maxDeployments || view == nil {
+		return command
 	}
-	d := view.Deployments[deployment].Desired
-	for i := range d.Services {
-		if len(verified.DataMounts(d, &d.Services[i])) > 0 {
-			return true
-		}
+	var commands []string
+	for _, name := range deployments {
+		commands = append(commands, command+" "+view.DisplayName(name))
 	}
-	return false
+	return strings.Join(commands, "; ")
 }
 
-// markSuspectBackups sets MissingAfter in the backups of a deployment, unless it has an earlier time.
-func markSuspectBackups(backups []status.Backup, deployment string, warning traffic.MissingURLs) {
+// markSuspectBackups sets MissingAfter in the backups of the given deployments, unless it has an earlier time.
+func markSuspectBackups(backups []status.Backup, deployments []string, warning traffic.MissingURLs) {
 	for i := range backups {
 		b := &backups[i]
 		isEarliest := b.MissingAfter == nil || warning.ServedAt.Before(*b.MissingAfter)
-		if b.Deployment == deployment && isEarliest {
+		if slices.Contains(deployments, b.Deployment) && isEarliest {
 			b.MissingAfter = &warning.ServedAt
 		}
 	}
