@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler/dryrun"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
@@ -106,6 +107,7 @@ func restoreDatabase(m *month) {
 	saved := backUpNow(m)
 	restoreTable(m)
 	previous := liveDatabaseVolume(m)
+	machine, _ := m.RunningContainer(m.database.name, "db")
 
 	m.mustPrint(m.mustPrint("jaco status backups "+m.database.qualifiedName(), `jaco bootstrap restore volume .*`)[0], `(?m)^Wrote deployments/`)
 	if plan := readJSON[dryrun.Plan](m, "jaco status plan"); len(plan.HiddenWrites) != 1 || plan.HiddenWrites[0].Volume != "data" {
@@ -116,7 +118,7 @@ func restoreDatabase(m *month) {
 		m.alice.Run("jaco status --wait")
 		m.customer.dropOrdersAfter(saved)
 	})
-	recoverLaterRows(m, previous)
+	recoverLaterRows(m, previous, machine)
 }
 
 // liveDatabaseVolume returns the copy that the database uses.
@@ -127,9 +129,9 @@ func liveDatabaseVolume(m *month) status.Volume {
 	})]
 }
 
-// recoverLaterRows runs the manual's commands to copy a product from the previous volume. That product was added after
-// the backup.
-func recoverLaterRows(m *month, previous status.Volume) {
+// recoverLaterRows runs the manual's commands to copy a product from the previous volume, which is on the given
+// machine. That product was added after the backup.
+func recoverLaterRows(m *month, previous status.Volume, machine *rig.Node) {
 	m.SQL(m.database.name, "INSERT INTO products VALUES (4, 40)")
 	if out := m.alice.Run("jaco status " + m.database.qualifiedName()); strings.Contains(out, "--rollback") {
 		m.t.Errorf("status offers the release from before the restore:\n%s", out)
@@ -141,7 +143,7 @@ func recoverLaterRows(m *month, previous status.Volume) {
 	for _, line := range stage.SectionCommands(m.t, "docs/data/restore.md", "Recover the writes since the backup") {
 		host := node.Engine.Host()
 		if strings.Contains(line, "old-db") {
-			host = m.Named(previous.Node).Node.Engine.Host()
+			host = machine.Engine.Host()
 		}
 		m.alice.Run(fmt.Sprintf("export DOCKER_HOST=%s db=%s; %s", host, id, placeholders.Replace(line)))
 	}

@@ -216,10 +216,10 @@ func (c *Cluster) Any() Member {
 	return running[0]
 }
 
-// Named returns the node with the given name. If a machine has replaced another under that name, it returns the newer.
+// Named returns the node with the given name.
 func (c *Cluster) Named(name string) Member {
 	c.T.Helper()
-	for _, m := range slices.Backward(c.Members()) {
+	for _, m := range c.Members() {
 		if m.Name() == name {
 			return m
 		}
