@@ -69,7 +69,8 @@ func missingURLMessage(d *status.Deployment, s *status.Service, owners []string,
 		message += "If rows or files were deleted by mistake, restore only those, as docs/data/restore.md describes. " +
 			"To list the backups, run: " + listBackupsCommand(owners, view)
 	} else {
-		message += "The deployment has no volume. Files that were only in a container are lost when it is replaced."
+		message += "Its compose files declare no volume. If its data is in another deployment, check that " +
+			"deployment's backups. Files that were only in a container are lost when it is replaced."
 	}
 	if m.Rollback != nil {
 		message += "\n" + m.Rollback.String()
