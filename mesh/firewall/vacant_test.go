@@ -50,6 +50,22 @@ func (w *world) awaitRoute(address, link string) {
 	}
 }
 
+// attach connects a new container without an address to the bridge jbA, as the engine does first.
+func (w *world) attach(name string) *host {
+	w.t.Helper()
+	h := w.join(name, "jbA-"+name)
+	h.run(w.t, "ip link set eth0 down")
+	run(w.t, "ip link set jbA-"+name+" master jbA")
+	return h
+}
+
+// bringUp gives an attached container its address, and starts its servers.
+func (w *world) bringUp(h *host, address string) {
+	w.t.Helper()
+	h.run(w.t, "ip addr add "+address+"/28 dev eth0", "ip link set eth0 up", "ip route add default via 10.64.0.17")
+	w.listen(h)
+}
+
 // wantRefused checks that each probe is refused.
 func (w *world) wantRefused(probes []probe) {
 	w.t.Helper()
@@ -114,14 +130,10 @@ func TestVacantAddresses(t *testing.T) {
 				w.awaitRoute(address, vacant.Interface)
 				w.wantRefused(clientsOf(address))
 			}
-			// start attaches a container in the same steps as the engine.
 			start := func(name string) {
-				h := w.join(name, "jbA-"+name)
-				h.run(t, "ip link set eth0 down")
-				run(t, "ip link set jbA-"+name+" master jbA")
+				h := w.attach(name)
 				w.awaitRoute(address, "jbA") // before the container has an address
-				h.run(t, "ip addr add "+address+"/28 dev eth0", "ip link set eth0 up", "ip route add default via 10.64.0.17")
-				w.listen(h)
+				w.bringUp(h, address)
 			}
 			remove("a2")
 			w.wantSilence([]probe{{"tcp4", "b1", "", address, 9000, ""}, {"tcp4", "lan", "", address, 9000, ""}})
@@ -137,6 +149,24 @@ func TestVacantAddresses(t *testing.T) {
 			w.wantReached(clientsOf(address))
 		})
 	}
+}
+
+// TestAddressRequestedBeforeStart connects to an address while its container starts, so that the node's ARP
+// request gets no answer. Clients must reach the started container without another ARP request of the kernel,
+// which sends none in the last second before it gives up.
+func TestAddressRequestedBeforeStart(t *testing.T) {
+	const address = "10.64.0.29"
+	w := newWorld(t)
+	run(t, "sysctl -qw net.ipv4.neigh.jbA.retrans_time_ms=3600000")
+	mustSet(t, newFirewall(t), sample())
+	w.routeVacant(sample())
+	w.awaitRoute(address, vacant.Interface)
+
+	h := w.attach("a4")
+	w.awaitRoute(address, "jbA")
+	w.wantSilence([]probe{{"tcp4", "node", "", address, 9000, ""}})
+	w.bringUp(h, address)
+	w.wantReached(clientsOf(address))
 }
 
 // TestReleasedSubnet removes a network's subnet on another node. Its former clients are refused,

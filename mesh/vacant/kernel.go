@@ -1,7 +1,6 @@
 package vacant
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -26,7 +25,7 @@ type kernel struct {
 	// strict is a netlink socket with strict checking, without which the kernel ignores
 	// IFA_TARGET_NETNSID.
 	strict  *nl.SocketHandle
-	packets int // packet socket for ARP announcements
+	packets int // packet socket for ARP requests
 	closers []func()
 }
 
@@ -196,30 +195,6 @@ func (k *kernel) addressesIn(namespace int, subnet netip.Prefix) (found []netip.
 		}
 	}
 	return found, nil
-}
-
-// announce broadcasts a gratuitous ARP request (RFC 5227, section 2.3) that maps address to the
-// bridge. It replaces the removed container's entry in the ARP caches of the other containers. The
-// node's own entry is deleted, because the next container may have another hardware address.
-func (k *kernel) announce(bridge *netlink.LinkAttrs, address netip.Addr) error {
-	_ = netlink.NeighDel(&netlink.Neigh{LinkIndex: bridge.Index, IP: address.AsSlice()}) // there may be no entry
-	header := []byte{0, unix.ARPHRD_ETHER, 0x08, 0x00, 6, 4, 0, 1}                       // Ethernet, IPv4, their address lengths, request
-	packet := slices.Concat(header, []byte(bridge.HardwareAddr), address.AsSlice(), make([]byte, 6), address.AsSlice())
-	to := &unix.SockaddrLinklayer{
-		Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)),
-		Ifindex:  bridge.Index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
-	}
-	err := unix.Sendto(k.packets, packet, unix.MSG_DONTWAIT, to)
-	if err == nil || errors.Is(err, unix.ENETDOWN) || errors.Is(err, unix.ENXIO) || errors.Is(err, unix.ENOBUFS) {
-		return nil // these errors mean that the bridge is down, gone or empty
-	}
-	return fmt.Errorf("announce %s on bridge %s: %w", address, bridge.Name, err)
-}
-
-// enableProxyARP makes a bridge answer ARP requests, without delay, for the addresses that the node
-// routes to another interface.
-func enableProxyARP(bridge string) error {
-	return errors.Join(writeSysctl("ipv4/neigh", bridge, "proxy_delay", "0"), writeSysctl("ipv4/conf", bridge, "proxy_arp", "1"))
 }
 
 // writeSysctl sets a sysctl of an interface. It ignores a missing sysctl, because the interface may

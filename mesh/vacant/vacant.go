@@ -12,6 +12,8 @@
 //     for vacant addresses (proxy ARP), and announces each address that becomes vacant. If a new
 //     container takes the address, the node forwards the packets of those clients until they
 //     resolve the address again.
+//   - A packet can reach an address that is neither vacant nor in use yet. The node's ARP request
+//     then gets no answer, so the package repeats it as soon as a container has the address.
 //
 // The package operates in the network namespace of the thread that calls Run.
 package vacant
@@ -214,7 +216,7 @@ func (t *table) update(b *bridgeState) error {
 		}
 	}
 	b.used = used
-	return nil
+	return t.kernel.repeatARPRequests(link, b.Gateway, used)
 }
 
 // setRoutes replaces the routes of a bridge.
