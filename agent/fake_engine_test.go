@@ -35,6 +35,7 @@ type fakeEngine struct {
 	logs        map[string][]engine.LogLine // by replica label
 	logPace     time.Duration               // the delay between two log lines
 	logsCut     bool                        // a log stream ends when its container is removed
+	logsDamaged bool                        // a log stream ends with ErrLogDamaged
 	serial      int
 	address     int
 	down        bool
@@ -458,6 +459,9 @@ func (h *fakeHandle) Logs(ctx context.Context, idOrName string, o engine.LogOpti
 	})
 	h.mu.Lock()
 	pace, cut := h.logPace, h.logsCut
+	if h.logsDamaged && err == nil {
+		err = engine.ErrLogDamaged
+	}
 	h.mu.Unlock()
 	for _, l := range lines {
 		h.mu.Lock()

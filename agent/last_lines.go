@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // Container output may contain secrets, so it never leaves the node automatically. The last lines
@@ -149,11 +150,11 @@ func (a *Agent) Logs(ctx context.Context, r cluster.Replica, o engine.LogOptions
 		}
 		kept, failed := a.keptLines(r.ID, o)
 		if failed != nil || len(kept) == 0 {
-			return fmt.Errorf("read the logs of %s/%s (replica %s): %w", r.Deployment, r.Service, r.ID, errors.Join(err, failed))
+			return errors.Join(err, failed)
 		}
 		lines = kept
 	case err != nil:
-		return fmt.Errorf("read the logs of %s/%s (replica %s): %w", r.Deployment, r.Service, r.ID, err)
+		return withLogRemedy(err, a.Views.View(), r)
 	}
 	for _, l := range lines {
 		if err := line(l); err != nil {
@@ -161,6 +162,17 @@ func (a *Agent) Logs(ctx context.Context, r cluster.Replica, o engine.LogOptions
 		}
 	}
 	return nil
+}
+
+// withLogRemedy adds the command that replaces a damaged log to an error about that log. It returns other errors
+// unchanged, and also those of a job's run or an ended replica, which a restart would not replace.
+func withLogRemedy(err error, view *verified.View, r cluster.Replica) error {
+	canRestart := r.Phase.Live() && r.Due.IsZero()
+	if !errors.Is(err, engine.ErrLogDamaged) || !canRestart {
+		return err
+	}
+	command := verified.ReviewCommand(view.DisplayName(r.Deployment)+"/"+r.Service, signing.ActionRestart)
+	return fmt.Errorf("%w. To restart the service with a new log, run: %s", err, command)
 }
 
 // keptLines returns the saved last lines of a replica whose container was removed.

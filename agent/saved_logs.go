@@ -140,6 +140,9 @@ func (x *executor) copyLog(ctx context.Context, c *engine.Container, tail int, u
 			read.last = latest(l.Time, read.last)
 			return line(l)
 		})
+		if errors.Is(err, engine.ErrLogDamaged) { // the lines before the damage are worth saving
+			err = nil
+		}
 		if err == nil && read.last.Before(until) {
 			err = errLogCut
 		}

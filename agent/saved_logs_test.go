@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // fakeLogFiles implements LogFiles in memory.
@@ -125,6 +126,38 @@ func TestLogsAreSaved(t *testing.T) {
 		}
 		if w.saved.pruned == 0 {
 			t.Error("expired logs were never pruned")
+		}
+	})
+}
+
+// TestDamagedLog checks that only a running replica gets the advice to restart, and that the readable lines are saved.
+func TestDamagedLog(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.saveLogs()
+		w.engine.set("the last record is incomplete", func() {
+			w.engine.logs["a"] = []engine.LogLine{{Text: "no space left on device", Time: time.Now()}}
+			w.engine.logsDamaged = true
+		})
+		w.state.assign(assigned("a")...)
+		w.advance(time.Second)
+		running := w.state.get("a")
+		ended, job := running, running
+		ended.Phase = cluster.Failed
+		job.Due = time.Now()
+		for _, test := range []struct {
+			replica     cluster.Replica
+			wantRestart bool
+		}{{running, true}, {ended, false}, {job, false}} {
+			err := w.agent.Logs(w.t.Context(), test.replica, engine.LogOptions{}, func(engine.LogLine) error { return nil })
+			if !errors.Is(err, engine.ErrLogDamaged) || strings.Contains(err.Error(), "shop/web --restart") != test.wantRestart {
+				t.Errorf("the error for %+v is %v", test.replica, err)
+			}
+		}
+
+		w.engine.manually("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 1) })
+		w.advance(time.Second)
+		if got := w.saved.texts("a-c"); got != "no space left on device" {
+			t.Errorf("the saved log is %q", got)
 		}
 	})
 }

@@ -256,9 +256,9 @@ func (e *Engine) remove(ctx context.Context, id string, kill bool) error {
 	return err
 }
 
-// translate wraps a client error in the matching sentinel error of the agent: ErrNotFound or
-// ErrConflict for those responses, and ErrUnavailable for transport errors and timeouts. Other
-// errors get no sentinel.
+// translate wraps a client error in the matching sentinel error of the package engine, such as
+// ErrNotFound for that response, or ErrUnavailable for transport errors and timeouts. Other errors
+// get no sentinel.
 func translate(err error) error {
 	var neterr net.Error
 	switch {
@@ -277,8 +277,7 @@ func translate(err error) error {
 		return engineError{nil, fmt.Errorf("the engine's iptables chains are missing, probably after a firewall reload: "+
 			"restart Docker with `systemctl restart docker` (%w)", engineError{nil, err})}
 	case strings.Contains(err.Error(), "Error grabbing logs"):
-		return engineError{nil, fmt.Errorf("the container's log file may be damaged, for example by a full disk; "+
-			"restart the service to begin a new log: %w", err)}
+		return fmt.Errorf("%w (%s)", engine.ErrLogDamaged, strings.TrimSpace(err.Error()))
 	}
 	return engineError{nil, err}
 }

@@ -102,7 +102,7 @@ func TestDecodeLogLimits(t *testing.T) {
 	}
 }
 
-func TestDamagedLogNamesItsRemedy(t *testing.T) {
+func TestDamagedLogIsRecognized(t *testing.T) {
 	const failure = "Error grabbing logs: unexpected EOF\n" // from Docker 20.10 after a full disk
 	stream := encodeLog([]string{"first"}, false, true)
 	stream = append(stream, byte(stdcopy.Systemerr), 0, 0, 0)
@@ -114,7 +114,7 @@ func TestDamagedLogNamesItsRemedy(t *testing.T) {
 		return nil
 	})
 	err = translate(err)
-	if lines != 1 || err == nil || !strings.Contains(err.Error(), "restart the service") {
+	if lines != 1 || !errors.Is(err, engine.ErrLogDamaged) {
 		t.Errorf("got %d lines and the error %v", lines, err)
 	}
 }

@@ -30,6 +30,8 @@ var (
 	// ErrNoSpace is returned when a request fails for lack of disk space, inodes or quota. Smaller
 	// requests may still succeed, so only Images.Disk determines that the disk is full.
 	ErrNoSpace = errors.New("the engine's disk is full")
+	// ErrLogDamaged is returned by Logs if the engine cannot read a container's log file.
+	ErrLogDamaged = errors.New("the container's log file may be damaged, for example by a full disk")
 	// ErrFrozen is returned by Recheck if a container is paused without the engine's knowledge. The engine can
 	// then stop the container, but cannot unpause it.
 	ErrFrozen = errors.New("the container stayed frozen, because Docker Engine stopped while pausing it")

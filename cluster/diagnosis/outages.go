@@ -66,7 +66,7 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 	steps := []status.Step{fault.Step}
 	if o.Hangs && node == "" {
 		fault.Step = status.Step{Text: "To restart the service",
-			Command: "jaco audit review " + d.DisplayName() + "/" + service + " --restart --sign"}
+			Command: verified.ReviewCommand(d.DisplayName()+"/"+service, signing.ActionRestart)}
 		steps = append(steps, fault.Step)
 	}
 	release := f.releaseBefore(d.Name, o.Began, o.ServedAt)
