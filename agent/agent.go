@@ -176,7 +176,8 @@ type Agent struct {
 	stoppedAtShutdown []string
 	// checkEngine makes the watcher check that the engine responds, after a call has timed out.
 	checkEngine chan struct{}
-	// checkDisk makes the images.Manager check the engine's disk, after a call has run out of space.
+	// checkDisk makes the images.Manager check the engine's disk, after a call has run out of space or a
+	// replica has failed.
 	checkDisk chan struct{}
 }
 

@@ -221,6 +221,26 @@ func TestExhaustedDiskDoesNotFailReplicas(t *testing.T) {
 	})
 }
 
+// TestCrashRevealsAFullDisk checks that the node reports the cause of a crash before its next poll of the disk.
+func TestCrashRevealsAFullDisk(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		images := w.keepsImages()
+		w.state.assign(assigned("a")...)
+		w.advance(10 * time.Second)
+		w.state.mu.Lock()
+		w.state.lag = 5 * time.Second // in this fake, the arrival of the report would also trigger a poll
+		w.state.mu.Unlock()
+		w.engine.set("the disk is full", func() { images.disk = 1 })
+		w.engine.manually("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 1) })
+		w.advance(2 * time.Second)
+		if state := w.lastNodeState(); !strings.Contains(state, "disk-full") {
+			t.Errorf("after the crash: %s", state)
+		}
+		w.advance(10 * time.Second)
+		w.expect("a=Failed")
+	})
+}
+
 func TestFailedDiskTakesNoReplicas(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		images := w.keepsImages()

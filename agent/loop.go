@@ -273,6 +273,9 @@ func (l *loop) recordOutcome(r cluster.Replica, o outcome) {
 		phase = "Completed" // the log has no such phase, and stores the exit code instead
 	}
 	l.Log.Info("replica ended", "replica", r.ID, "deployment", r.Deployment, "service", r.Service, "phase", phase, "reason", o.reason)
+	if o.phase == cluster.Failed {
+		wait.Wake(l.checkDisk) // a full disk is a common cause, which the alarm should name
+	}
 	if cluster.IsExecService(r.Service) {
 		l.auditCommand(r, o)
 	}

@@ -67,16 +67,26 @@ func addReplicaFault(d *status.Deployment, service string, health DeploymentHeal
 
 // adviseFreeingDisk replaces the step of each outage and each failing service with the step for a full disk. An outage
 // after a release keeps its rollback. The node has a full disk and a replica of the deployment, or is "".
+//
+// The step also comes first in the deployment's last problem, which describes those faults in the status.
 func adviseFreeingDisk(d *status.Deployment, node string) {
 	if node == "" {
 		return
 	}
+	advice := "First free some disk space on node " + node + "."
+	isAdvised := false
 	for i := range d.Faults {
 		fault := &d.Faults[i]
 		mayBeCausedByDisk := fault.Kind == status.FaultOutage || fault.Kind == status.FaultReplicas
 		if mayBeCausedByDisk && fault.Release == "" {
-			fault.Reason += "\nFirst free some disk space on node " + node + "."
+			fault.Reason += "\n" + advice
 			fault.Step = status.FullDiskStep()
+			isAdvised = true
 		}
+	}
+	if isAdvised && len(d.Problems) > 0 {
+		last := &d.Problems[len(d.Problems)-1]
+		last.Details = append(slices.Clip(last.Details), advice)
+		last.Steps = append([]status.Step{status.FullDiskStep()}, last.Steps...)
 	}
 }

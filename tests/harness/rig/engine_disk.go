@@ -36,6 +36,9 @@ func (e *Engine) MoveToLoopDisk(ctx context.Context, size int64) (*EngineDisk, e
 	return disk, e.Start(ctx)
 }
 
+// Dir returns the directory at which the disk is mounted.
+func (d *EngineDisk) Dir() string { return string(d.loop) }
+
 // makeBallast creates the directory for the files that fill the disk. It fails unless the disk is mounted.
 func (d *EngineDisk) makeBallast() (string, error) {
 	root, _, err := d.loop.open()
