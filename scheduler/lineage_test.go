@@ -262,3 +262,22 @@ func TestRevertedRenameDoesNotWait(t *testing.T) {
 		t.Errorf("the restore has not started: %q", reason)
 	}
 }
+
+// TestLostReplicaUsedItsVolumeUntilTheEnd restores a database whose node has died. The old copy must not look as if
+// it had been unused since the database started, because it has the writes that the backup lacks.
+func TestLostReplicaUsedItsVolumeUntilTheEnd(t *testing.T) {
+	m, holder := newLossSim(t, func(v *desired.Volume) { v.Failover = nil })
+	m.lose(holder, 2*time.Minute)
+	down := m.now
+	m.settled(t)
+	m.now = m.now.Add(time.Hour)
+	m.accept("shop", svc("db", "v2", 1, volume("data")))
+	m.options("shop", restoredData())
+	m.settled(t)
+	if places := m.places(); len(places) != 1 || strings.HasSuffix(places[0], holder) {
+		t.Fatalf("the database runs as %v, want it on another node than %s", places, holder)
+	}
+	if used := m.record(holder, shopData).UsedAt; !used.Equal(down) {
+		t.Errorf("the old copy was last used at %s, want %s, when its node went down", used, down)
+	}
+}

@@ -169,7 +169,9 @@ func lossReason(name string, n *node) string {
 func (p *pass) lose(s *service) {
 	for _, r := range s.replicas {
 		if p.lost[r] {
-			p.out.lose(s, r, p.nodes.named(r.Node))
+			n := p.nodes.named(r.Node)
+			p.volumes.recordLoss(s, r, n)
+			p.out.lose(s, r, n)
 		}
 	}
 }

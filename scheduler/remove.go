@@ -61,6 +61,7 @@ func (p *pass) endReplicas(s *service, replicas []*cluster.Replica, why string) 
 			continue
 		case n != nil && n.status == nodeGone && p.volumes.pendingFenceOf(s, r, n) == nil: // an unwanted replica does not wait for its volume's node
 			p.nodes.release(s, r)
+			p.volumes.recordLoss(s, r, n)
 			p.out.lose(s, r, n)
 		case !r.Stop:
 			p.nodes.release(s, r)

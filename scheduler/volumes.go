@@ -298,22 +298,42 @@ func (vs *volumeSet) peerGeneration(dockerName string) uint64 {
 
 // leave records that a replica is about to stop using its volumes.
 func (vs *volumeSet) leave(s *service, r *cluster.Replica) {
-	var left []*volumeCopy
+	for _, d := range vs.copiesUsedBy(s, r) {
+		d.UsedAt, d.serving, d.changed = vs.in.Now, false, true
+	}
+}
+
+// recordLoss records that a lost replica has used its volumes until its node went down. The node is nil if it has
+// left the cluster.
+func (vs *volumeSet) recordLoss(s *service, r *cluster.Replica, n *node) {
+	hasLeft := r.Stop // leave has recorded the time
+	if n == nil || hasLeft {
+		return
+	}
+	for _, d := range vs.copiesUsedBy(s, r) {
+		if n.since.After(d.UsedAt) {
+			d.UsedAt = n.since
+			d.changed = true
+		}
+	}
+}
+
+// copiesUsedBy returns the volume copies that a replica mounts.
+func (vs *volumeSet) copiesUsedBy(s *service, r *cluster.Replica) []*volumeCopy {
+	var used []*volumeCopy
 	for _, u := range s.usesOf(s.specOf(r)) {
 		if d := vs.copyOn(u.DockerName, r.Node); d != nil {
-			left = append(left, d)
+			used = append(used, d)
 		}
 	}
 	if s.spec == nil { // only the volume records show what a removed service mounted
 		for _, d := range vs.copiesOwnedBy(s.key) {
 			if !d.Unnamed() && d.Node == r.Node && d.Slot == r.Slot && d.Binding.State == cluster.BindingCurrent {
-				left = append(left, d)
+				used = append(used, d)
 			}
 		}
 	}
-	for _, d := range left {
-		d.UsedAt, d.serving, d.changed = vs.in.Now, false, true
-	}
+	return used
 }
 
 // ownerStillMounts reports whether the service that used d most recently still exists and mounts

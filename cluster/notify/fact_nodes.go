@@ -52,23 +52,34 @@ func livenessFact(in *input, n *cluster.Node) fact {
 
 // hiddenWrites returns a line for each volume of a node that a backup has replaced on another node.
 func hiddenWrites(st *status.Status, node string) (lines string) {
-	for _, old := range st.Volumes {
-		isUnused := !old.Live && !old.Removable && old.Name != ""
-		if old.Node != node || !isUnused {
+	for i := range st.Volumes {
+		live := &st.Volumes[i]
+		isRestored := live.Live && live.Origin == cluster.OriginBackup && live.AsOf != nil
+		if !isRestored || live.Node == node {
 			continue
 		}
-		for _, live := range st.Volumes {
-			isRestored := live.Live && live.Origin == cluster.OriginBackup && live.AsOf != nil
-			isSuccessor := live.Node != node && live.Deployment == old.Deployment && live.Name == old.Name
-			hasLaterWrites := isRestored && old.UsedAt != nil && old.UsedAt.After(*live.AsOf)
-			if isSuccessor && hasLaterWrites {
-				lines += fmt.Sprintf("\nIts volume %s may have writes since %s that %s/%s lacks. "+
-					"To get them back, see docs/data/restore.md#recover-the-writes-since-the-backup",
-					old.Engine, traffic.TimeText(*live.AsOf), st.Cluster.DisplayName(old.Deployment), old.Name)
-			}
+		// The old copy may have later writes even if its last known use precedes the backup, because a node
+		// that is cut off keeps writing.
+		if old := previousCopy(st.Volumes, live); old != nil && old.Node == node && !old.Removable {
+			lines += fmt.Sprintf("\nIts volume %s may have writes since %s that %s/%s lacks. "+
+				"To get them back, see docs/data/restore.md#recover-the-writes-since-the-backup",
+				old.Engine, traffic.TimeText(*live.AsOf), st.Cluster.DisplayName(old.Deployment), old.Name)
 		}
 	}
 	return lines
+}
+
+// previousCopy returns the copy that services used last before a live copy, or nil.
+func previousCopy(volumes []status.Volume, live *status.Volume) (previous *status.Volume) {
+	for i := range volumes {
+		v := &volumes[i]
+		isSameVolume := v.Deployment == live.Deployment && v.Name == live.Name
+		wasUsed := !v.Live && v.UsedAt != nil
+		if isSameVolume && wasUsed && (previous == nil || v.UsedAt.After(*previous.UsedAt)) {
+			previous = v
+		}
+	}
+	return previous
 }
 
 // diskFact returns the notification that a node's disk is nearly full or full, or that it has space again.

@@ -21,9 +21,12 @@ func TestReturningNodeNamesHiddenWrites(t *testing.T) {
 	live := volume("n2", "jaco_shop_data.2", 2*time.Hour)
 	live.Live, live.Origin, live.AsOf = true, cluster.OriginBackup, &backup
 	in := &input{status: &status.Status{Volumes: []status.Volume{
-		volume("n1", "jaco_shop_data", -time.Hour), volume("n1", "jaco_shop_data.1", time.Hour), live,
+		volume("n1", "jaco_shop_data", -time.Hour),
+		volume("n3", "jaco_shop_data.0", -time.Hour),
+		volume("n1", "jaco_shop_data.1", -time.Minute), // n1 was cut off before it made the backup
+		live,
 	}}}
-	for node, want := range map[string]int{"n1": 1, "n2": 0} {
+	for node, want := range map[string]int{"n1": 1, "n2": 0, "n3": 0} {
 		text := livenessFact(in, &cluster.Node{Name: node, State: cluster.NodeReady}).notice.Text
 		named := strings.Count(text, "Its volume jaco_shop_data.1 may have writes since 2026-03-01 03:15:00 UTC")
 		if named != want || strings.Count(text, "\n") != want {

@@ -54,8 +54,8 @@ volumes:
 `, data, files)
 }
 
-// TestBackups permanently loses the database's node and restores the data on another node. It then
-// checks that a corrupted backup is detected.
+// TestBackups loses the database's node and restores the data on another node. When the node returns, it
+// recovers the rows that the backup lacked. It then checks that a corrupted backup is detected.
 func TestBackups(t *testing.T) {
 	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))}})
@@ -63,8 +63,9 @@ func TestBackups(t *testing.T) {
 	nas := filepath.Join(t.TempDir(), "nas")
 	recipient := strings.TrimSpace(c.Any().Jaco("status", "recipient", "cluster"))
 	secret := rig.Must[string](t)(stage.Encrypt(recipient, []byte(s3.SecretKey)))
+	chat := c.NewChat(t)
 	c.Deploy(map[string]string{
-		"cluster.yaml": fmt.Sprintf("backup:\n  targets:\n    nas: {path: %s}\n    main:\n      s3:\n        endpoint: http://%s\n        insecure: true\n        bucket: %s\n        access_key: %s\n        secret_key: |\n          %s\n",
+		"cluster.yaml": notifying(chat) + fmt.Sprintf("backup:\n  targets:\n    nas: {path: %s}\n    main:\n      s3:\n        endpoint: http://%s\n        insecure: true\n        bucket: %s\n        access_key: %s\n        secret_key: |\n          %s\n",
 			nas, s3.Addr, s3.Bucket, s3.AccessKey, strings.ReplaceAll(strings.TrimSpace(secret), "\n", "\n          ")),
 		stage.Path("shop"): compose("", ""),
 	})
@@ -76,7 +77,14 @@ func TestBackups(t *testing.T) {
 	lost := b.proved(t)
 	t.Log("\n" + c.Any().Jaco("status", "backups", "-o", "wide"))
 	oneEachRun(t, lost)
-	b.losesNode(t, lost)
+	dead := b.losesNode(t, lost)
+	t.Run("the node returns with newer rows", func(t *testing.T) {
+		c.In(t)
+		awaitMessage(t, c, chat, "node "+dead.Name()+" is down")
+		c.Check(dead.Node.PowerOn(t.Context()))
+		c.Start(dead)
+		recoverHiddenRows(t, c, chat, client, dead)
+	})
 	t.Run("a damaged backup is found", func(t *testing.T) {
 		c.In(t)
 		b.proved(t)
@@ -154,9 +162,9 @@ func (b *backups) put(t *testing.T, text string) {
 	b.Check(os.WriteFile(filepath.Join(b.path(t), "a/b/c"), []byte(text), 0o640))
 }
 
-// losesNode permanently powers off the database's node and restores the latest backup. All rows
-// that were written before that backup must be present.
-func (b *backups) losesNode(t *testing.T, before []status.Backup) {
+// losesNode powers off the database's node, restores the latest backup, and returns that node. All
+// rows that were written before that backup must be present.
+func (b *backups) losesNode(t *testing.T, before []status.Backup) stage.Member {
 	t.Helper()
 	dead := ""
 	for _, s := range before {
@@ -189,6 +197,7 @@ func (b *backups) losesNode(t *testing.T, before []status.Backup) {
 		t.Errorf("of %d rows written before the last backup, %d are missing (error: %v)", of, missing, err)
 	}
 	t.Logf("all %d rows written before the backup at %s are present; the database accepted rows again after %s", of, saved.Format(time.TimeOnly), time.Since(began).Round(time.Second))
+	return b.Named(dead)
 }
 
 // dataPack matches the path of a pack of file contents, relative to its target.

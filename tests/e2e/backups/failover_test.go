@@ -32,13 +32,15 @@ volumes:
 `
 
 // TestFailover isolates a database's node from the network. That node must stop the database before
-// another node restores the latest backup, and its copy of the volume must be kept.
+// another node restores the latest backup, and its copy of the volume must be kept. When it returns,
+// the chat's message must lead to the rows that the backup lacked.
 func TestFailover(t *testing.T) {
 	stage.Full(t)
 	t.Parallel()
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))}})
+	chat := c.NewChat(t)
 	c.Deploy(map[string]string{
-		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
+		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas")) + notifying(chat),
 		stage.Path("shop"): failingOver,
 	})
 	c.Settle(settleTime)
@@ -89,6 +91,7 @@ func TestFailover(t *testing.T) {
 		t.Error("jaco status does not name the restored backup")
 	}
 	t.Log("\n" + said + "\n" + c.Any().Jaco("status", "volumes") + "\n" + c.Any().Jaco("audit", "--type", "failed-over"))
+	recoverHiddenRows(t, c, chat, client, lost)
 }
 
 // databases returns the nodes that run a database container.
