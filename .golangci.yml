@@ -55,8 +55,6 @@ linters:
           msg: wait on a condition
         - pattern: ^panic$
           msg: return an error
-        - pattern: ^synctest\.Test$
-          msg: use bubble.Test, which avoids a crash of the race detector
     govet:
       # With these it finds all that go vet does.
       enable: [hostport, waitgroup]

@@ -11,7 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // pathReporter applies the reports of a pathChecker to a real state.
@@ -94,7 +93,7 @@ func TestPathChecker(t *testing.T) {
 }
 
 func TestEmptyHostPathIsCheckedSoonAfterAStart(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		writer := cluster.PathWriter{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}}
 		state := &fakeState{replicas: map[string]cluster.Replica{}, changed: make(chan struct{}), view: &verified.View{}, format: cluster.FormatRelease4}
 		state.extra.paths = []cluster.HostPath{{Node: "n1", Path: "/srv/db", Content: cluster.PathEmpty, Claim: 1, Writers: []cluster.PathWriter{writer}}}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // reportCounter accepts and counts reports without applying them.
@@ -31,7 +30,7 @@ func (c *reportCounter) Report(context.Context, *cluster.ReportReplicas) error {
 func TestReportThatTheStateLacksIsSentAgain(t *testing.T) {
 	for _, phase := range []cluster.Phase{cluster.Rejected, cluster.Healthy} {
 		t.Run(string(phase), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				leader := &reportCounter{}
 				r := newReporter(leader, Config{}, slog.New(slog.DiscardHandler))
 				go func() { _ = r.run(t.Context()) }()
@@ -74,7 +73,7 @@ func (r *reportRefuser) Report(context.Context, *cluster.ReportReplicas) error {
 }
 
 func TestReportRetriesHaveJitter(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		leader := &reportRefuser{start: time.Now()}
 		r := newReporter(leader, Config{}, slog.New(slog.DiscardHandler))
 		r.backoff.Random = func() float64 { return 0.5 }

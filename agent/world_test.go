@@ -15,7 +15,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/images"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // world is a one-node test cluster in virtual time. Changes to its optional dependencies take
@@ -56,7 +55,7 @@ type world struct {
 // the golden file of that name.
 func inWorld(t *testing.T, name string, scenario func(w *world)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		log := &journal{began: time.Now()}
 		ready := make(chan struct{})
 		close(ready)

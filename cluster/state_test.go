@@ -12,7 +12,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/signing"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // failing is an ObjectStore and SegmentStore that can simulate a full disk.
@@ -204,7 +203,7 @@ func TestSnapshotNeverChanges(t *testing.T) {
 }
 
 func TestChangedAndWaitIndex(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := initialized(t)
 		changed := r.state.Changed()
 		waited := make(chan error)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/signing"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // fakeRepository implements repository without git, for testing the timing of Run.
@@ -80,7 +79,7 @@ func (j *yesJudge) Evaluate(_ context.Context, _ signing.Source, tip signing.Has
 
 // timed runs a Syncer on a fake repository, with the fake clock of a synctest bubble.
 func timed(t *testing.T, test func(t *testing.T, s *Syncer, r *fakeRepository, j *yesJudge, l *fakeLog)) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r, j := &fakeRepository{head: signing.Hash{1}}, &yesJudge{}
 		_, l := newFakes()
 		l.judge = &j.fakeJudge

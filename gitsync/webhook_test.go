@@ -16,9 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // webhookNow is the timestamp of the Standard Webhooks test vector.
@@ -172,7 +171,7 @@ type brokenReader struct{}
 
 func (brokenReader) Read([]byte) (int, error) { return 0, errors.New("connection reset") }
 
-func TestWebhookRate(t *testing.T) { bubble.Test(t, testWebhookRate) }
+func TestWebhookRate(t *testing.T) { synctest.Test(t, testWebhookRate) }
 
 func testWebhookRate(t *testing.T) {
 	h := newHook(t, "s")

@@ -18,7 +18,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // passwordStore holds htpasswd files by digest, and the edge's cache of those files.
@@ -176,7 +175,7 @@ func TestBusyWorkersAffectOnlyNewLogins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, checker := &basicAuth{throttle: newPasswordThrottle(1), timeout: time.Second}, newPasswordChecker(users)
 		ada := basicCredentials{netip.MustParseAddr("192.0.2.1"), "ada", "secret"}
 		if got := a.check(t.Context(), checker, ada); got != passwordCorrect {
@@ -194,7 +193,7 @@ func TestBusyWorkersAffectOnlyNewLogins(t *testing.T) {
 }
 
 func TestPasswordThrottle(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const checkTime, flood = 100 * time.Millisecond, 50
 		throttle, begin := newPasswordThrottle(1), time.Now()
 		check := func(client string) {

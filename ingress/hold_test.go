@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestHoldTime applies one state of a route every 10 s, and measures the wait of a request that no backend accepts.
@@ -51,7 +51,7 @@ func TestHoldTime(t *testing.T) {
 			"tcp":  func(t *table) *pool { return t.streams[1].pool },
 		} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
-				bubble.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					s := &Server{holder: &holder{limit: 1, now: time.Now}}
 					s.table.Store(&table{})
 					apply := func(states []Target) {
@@ -77,7 +77,7 @@ func TestHoldTime(t *testing.T) {
 }
 
 func TestHeldRequestsAreReleasedGradually(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const requests = 26
 		h, released := &holder{limit: requests, now: time.Now}, make(chan time.Time, requests)
 		var current atomic.Pointer[pool]

@@ -16,7 +16,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // situation describes a cluster. Each node is one letter, so a string is a set of nodes.
@@ -182,7 +181,7 @@ func (n *probedNode) want(t *testing.T, after time.Duration, status int) {
 
 func TestCutOffNodeReturnsWithoutTraffic(t *testing.T) {
 	for _, interval := range []time.Duration{peerProbeInterval, 5 * time.Minute} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			n := startProbedNode(t)
 			n.cutOff.Store(true)
 			n.requestProbes()
@@ -198,7 +197,7 @@ func TestCutOffNodeReturnsWithoutTraffic(t *testing.T) {
 }
 
 func TestProbesRunOnlyOnDemand(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := startProbedNode(t)
 		if <-time.After(time.Hour); n.probes.Load() != 0 {
 			t.Fatalf("an idle node has sent %d probes", n.probes.Load())
@@ -219,7 +218,7 @@ func TestProbesRunOnlyOnDemand(t *testing.T) {
 
 // If all nodes boot and no jacod sends a state, the timeout makes them ready.
 func TestStaleStateEnds(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := startProbedNode(t)
 		n.MarkStale()
 		n.want(t, catchUpTimeout-time.Second, http.StatusServiceUnavailable)

@@ -9,12 +9,12 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pires/go-proxyproto"
 
 	"github.com/jaco-sh/jaco/tests/harness/rig"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // tcp starts a TCP server that passes connections to handle, and returns it as a Backend.
@@ -113,7 +113,7 @@ func TestStreams(t *testing.T) {
 
 // Data in either direction keeps a stream open. The stream closes one idle timeout after the last data.
 func TestStreamIdleTimeout(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const idle = time.Minute
 		client, clientSide := net.Pipe()
 		service, serviceSide := net.Pipe()

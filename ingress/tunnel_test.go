@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // masked returns an empty masked frame, as a client would send it.
@@ -27,7 +25,7 @@ func TestTunnelCloseHandshake(t *testing.T) {
 		"nothing":       {nil, closeReplyTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				front, replica := net.Pipe()
 				defer replica.Close()
 				tunnel := newTunnel(&backend{}, front, true, func() {})
@@ -52,7 +50,7 @@ func TestTunnelCloseHandshake(t *testing.T) {
 
 // Closing a tunnel unblocks a Write that the replica is not reading, without an error.
 func TestTunnelCloseDuringWrite(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		front, replica := net.Pipe()
 		defer replica.Close()
 		tunnel := newTunnel(&backend{}, front, true, func() {})

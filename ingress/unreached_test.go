@@ -12,11 +12,10 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/tests/harness/rig"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestUnreachedReplicaIsChecked(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		address := netip.MustParseAddrPort("10.64.0.2:80")
 		var accepts, removed atomic.Bool
 		var dials, changes atomic.Int32

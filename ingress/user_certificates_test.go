@@ -9,13 +9,13 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // keptInMemory is an in-memory SecretCache.
@@ -115,7 +115,7 @@ func TestOwnCertificateIsReplaced(t *testing.T) {
 
 // TestFailingCertificateBacksOff also checks that the backoff does not delay another certificate.
 func TestFailingCertificateBacksOff(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		start, attempts := time.Now(), map[string][]time.Duration{}
 		own := NewOwnCertificates(func(_ context.Context, c edgestate.Certificate) ([]byte, error) {
 			attempts[c.Secret] = append(attempts[c.Secret], time.Since(start))

@@ -20,7 +20,6 @@ import (
 	"github.com/jaco-sh/jaco/mesh/firewall"
 	"github.com/jaco-sh/jaco/mesh/vacant"
 	"github.com/jaco-sh/jaco/mesh/wireguard"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // fakeHost is a fake kernel and engine that records the calls it receives.
@@ -299,7 +298,7 @@ type trial struct {
 // golden file.
 func inBubble(t *testing.T, name string, memory Memory, script func(*trial)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		host := newFakeHost()
 		tr := &trial{fakeHost: host, t: t}
 		tr.mesh = New(Deps{

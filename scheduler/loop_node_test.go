@@ -5,10 +5,10 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // node records a node's state, as the leader does.
@@ -40,7 +40,7 @@ func (l *fakeLog) where() string {
 // TestNodeGoesDown checks that a node's replicas are marked lost and replaced as soon as it is
 // Down, and do not move back when it returns.
 func TestNodeGoesDown(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		l.node(t, "n2", cluster.NodeReady)
 		start(t, l, v)
@@ -75,7 +75,7 @@ func TestNodeGoesDown(t *testing.T) {
 // TestLoopWaitsOutMassLoss checks that the loop queries the mass-loss pause for each plan, and
 // wakes up when it ends even though the state is unchanged.
 func TestLoopWaitsOutMassLoss(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		l.node(t, "n2", cluster.NodeReady)
 		until := time.Now().Add(time.Minute)
@@ -122,7 +122,7 @@ func (l *nodeFailsLog) Propose(ctx context.Context, c cluster.Command) error {
 // TestPlanForDownNode checks that a plan is rejected and recomputed if its node has gone down in
 // the meantime.
 func TestPlanForDownNode(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		l.node(t, "n2", cluster.NodeReady)
 		falls := &nodeFailsLog{fakeLog: l, t: t}

@@ -4,13 +4,13 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestRefusedPlanBlocksOnlyItsDeployment provokes plans that the state machine always refuses.
@@ -26,7 +26,7 @@ func TestRefusedPlanBlocksOnlyItsDeployment(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := newFakeLog(t)
 				for _, c := range []cluster.Command{
 					&cluster.SetFormat{Format: cluster.FormatRelease3},

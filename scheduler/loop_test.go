@@ -17,7 +17,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // fakeLog wraps a real state, and applies each proposal immediately.
@@ -192,7 +191,7 @@ func webView(t *testing.T) *verified.View {
 // TestRun runs the loop against the real state machine. It must converge a new deployment, restart
 // a failed replica, and then stay idle.
 func TestRun(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{})}
 		start(t, l, v)
 		synctest.Wait()
@@ -260,7 +259,7 @@ func TestProposalFails(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.err.Error(), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 				l.fail = []error{tt.err}
 				at := time.Now()
@@ -277,7 +276,7 @@ func TestProposalFails(t *testing.T) {
 // TestBurst checks debouncing. The first change after an idle period is handled at once, a burst
 // results in one plan, and an endless burst does not block planning.
 func TestBurst(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{})}
 		start(t, l, v)
 		<-time.After(time.Second) // synctest's fake clock
@@ -308,7 +307,7 @@ func TestBurst(t *testing.T) {
 
 // TestStaleView checks that the loop does not plan before the newest claim has been verified.
 func TestStaleView(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		s, err := New(l.state, v, l, slog.New(slog.DiscardHandler), DefaultConfig())
 		if err != nil {
@@ -328,7 +327,7 @@ func TestStaleView(t *testing.T) {
 // TestViewThatRefused checks that the loop plans from a view that refused the newest claim only
 // once the other nodes agree.
 func TestViewThatRefused(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		v.view.Refusal = &signing.Refusal{Reason: cluster.ReasonWrongTime}
 		config, agreed := DefaultConfig(), false

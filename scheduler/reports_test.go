@@ -8,11 +8,10 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestOnlyRelevantReportsTriggerAPass(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{})}
 		var passes, silence atomic.Int64
 		var calm atomic.Bool

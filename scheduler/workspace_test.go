@@ -4,12 +4,12 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestNetworkIndexFollowsTheView(t *testing.T) {
@@ -39,7 +39,7 @@ func TestNetworkIndexFollowsTheView(t *testing.T) {
 }
 
 func TestUnrelatedEntriesCauseNoPass(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLog(t)
 		s, err := New(l.state, &fakeViews{changed: make(chan struct{}), view: webView(t)}, l, slog.New(slog.DiscardHandler), DefaultConfig())
 		if err != nil {

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/kopia/kopia/repo"
 	"github.com/kopia/kopia/repo/object"
 	"github.com/kopia/kopia/snapshot"
 
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 	"github.com/jaco-sh/jaco/tests/harness/rig/sandbox"
 )
 
@@ -123,7 +123,7 @@ func FuzzRestoreTree(f *testing.F) {
 		}
 		box.Reset(t)
 		box.Run(t, 4<<20+maxOpens*(64<<10+100*len(data)), func() {
-			bubble.Test(t, func(t *testing.T) { _ = r.restore(t, box.Volume) }) // most inputs are refused
+			synctest.Test(t, func(t *testing.T) { _ = r.restore(t, box.Volume) }) // most inputs are refused
 		})
 	})
 }

@@ -7,11 +7,10 @@ import (
 	"io"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/moby/moby/client"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // fakeExec models the engine's handling of a command's output. The command exits when at most
@@ -52,7 +51,7 @@ func TestReadAheadKeepsTail(t *testing.T) {
 	for _, blocks := range []bool{false, true} { // whether an inspection waits for the engine's timeout
 		for left := int64(0); left <= 8<<20; left += 512 << 10 {
 			t.Run(fmt.Sprintf("blocking %t, stall %d KiB before the end", blocks, left>>10), func(t *testing.T) {
-				bubble.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					exec := &fakeExec{size: size, inFlight: inFlight}
 					r := newReadAhead(t.Context(), exec, time.Now(), func(ctx context.Context) bool {
 						if exec.exited.Load() != nil && blocks {
@@ -77,7 +76,7 @@ func TestReadAheadKeepsTail(t *testing.T) {
 
 // TestReadAheadReportsLoss uses an engine that holds more output than the reserve can take.
 func TestReadAheadReportsLoss(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		exec := &fakeExec{size: 2 * readLimit, inFlight: 2 * readLimit}
 		r := newReadAhead(t.Context(), exec, time.Now(), func(context.Context) bool { return exec.exited.Load() == nil })
 		defer r.close()

@@ -5,11 +5,11 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestWriteCheckOnRealFileSystems(t *testing.T) {
@@ -31,7 +31,7 @@ func TestWriteCheckOnRealFileSystems(t *testing.T) {
 }
 
 func TestWriteCheckOnHungDisk(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var c writeChecker
 		var writes atomic.Int32
 		thawed := make(chan struct{})

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 var testConfig = Config{Node: "n1", CallTimeout: time.Minute, PullTimeout: time.Minute, KeepImages: time.Hour, BackoffMin: time.Second, BackoffMax: time.Minute}
@@ -102,7 +102,7 @@ func newDeps(e Engine) Deps {
 }
 
 func TestConcurrentRequestsShareOnePull(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := &registry{local: map[string]bool{}}
 		m := New(newDeps(r), testConfig)
 		var requests sync.WaitGroup
@@ -121,7 +121,7 @@ func TestConcurrentRequestsShareOnePull(t *testing.T) {
 }
 
 func TestPrefetchReportsUnknownImageAfterRetries(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := New(newDeps(&registry{}), testConfig)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -140,7 +140,7 @@ func TestPrefetchReportsUnknownImageAfterRetries(t *testing.T) {
 }
 
 func TestOnlyUnneededPulledImagesAreRemoved(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := &registry{local: map[string]bool{"manual:1": true}}
 		m := New(newDeps(r), testConfig)
 		for _, tag := range []string{"web:1", "old:1", "manual:1"} {

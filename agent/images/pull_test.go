@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 const movingTag = "registry.test/shop:latest"
@@ -81,7 +81,7 @@ func TestRefusedPullWithoutCredentialsNamesRegistries(t *testing.T) {
 
 // A wrong password must fail an update as soon as a missing image does, and the next password must get a new pull.
 func TestPrefetchReportsRefusedLoginAfterRetries(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		refusing := &refusingEngine{err: errors.New("unauthorized: authentication required")}
 		deps := newDeps(&registry{})
 		deps.Engine = refusing

@@ -9,12 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 	"github.com/jaco-sh/jaco/tests/harness/rig/sandbox"
 )
 
@@ -151,7 +151,7 @@ func FuzzPull(f *testing.F) {
 		}
 		box.Reset(t)
 		box.Run(t, memoryLimit(messages+entries), func() {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var memory Memory
 				for i, responses := range passes {
 					if err := pullScripted(t.Context(), box.Volume, i == 1, &memory, responses); errors.Is(err, ErrStalled) {
@@ -228,7 +228,7 @@ func FuzzServe(f *testing.F) {
 		}
 		before := describe(t, box.Volume)
 		box.Run(t, memoryLimit(len(requests)), func() {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				if err := Serve(t.Context(), box.Volume, true, &scriptedReceiver{t, requests}); errors.Is(err, ErrStalled) {
 					t.Error(err)
 				}

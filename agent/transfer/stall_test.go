@@ -12,7 +12,6 @@ import (
 	"time"
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // These tests run in a synctest bubble, where a pass that hangs fails as a deadlock.
@@ -85,7 +84,7 @@ func TestBrokenPassReturns(t *testing.T) {
 		// The list takes three responses.
 		for _, at := range []int{0, 1, 3, 40} {
 			t.Run(fmt.Sprint(name, " at response ", at), func(t *testing.T) {
-				bubble.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					ctx, cancel := context.WithCancel(t.Context())
 					defer cancel()
 					to, memory := t.TempDir(), &Memory{}
@@ -112,7 +111,7 @@ func TestBrokenPassReturns(t *testing.T) {
 }
 
 func TestStreamNeverOpens(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		open := func(ctx context.Context) (Requests, error) { <-ctx.Done(); return nil, ctx.Err() }
 		if _, err := Pull(t.Context(), t.TempDir(), Of{}, open, &Memory{}, func(int64, int64) {}); !errors.Is(err, ErrStalled) {
 			t.Errorf("error %v, want %v", err, ErrStalled)
@@ -134,7 +133,7 @@ func TestSlowSourceGetsThrough(t *testing.T) {
 		"slower than the timeout": {others: 3 * pullTimeout, stalls: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				to, memory := t.TempDir(), &Memory{}
 				for attempt := range tt.stalls + 1 {
 					err := pullHooked(t.Context(), from, to, memory, func(ctx context.Context, n int) error {
@@ -157,7 +156,7 @@ func TestSlowSourceGetsThrough(t *testing.T) {
 func TestServeGivesUp(t *testing.T) {
 	for name, buffered := range map[string]int{"stops reading": 0, "stops asking": 10} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				p := &pipe{ctx: t.Context(), responses: make(chan *jacov1.CopyResponse, buffered)}
 				if err := Serve(t.Context(), t.TempDir(), true, served{p}); !errors.Is(err, ErrStalled) {
 					t.Errorf("error %v, want %v", err, ErrStalled)
@@ -169,7 +168,7 @@ func TestServeGivesUp(t *testing.T) {
 
 // TestCompareKeepsStreamAlive checks that a long comparison of identical blocks is not silent.
 func TestCompareKeepsStreamAlive(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		from, block := t.TempDir(), make([]byte, 4*blockSize)
 		if err := os.WriteFile(filepath.Join(from, "a"), block, 0o600); err != nil {
 			t.Fatal(err)

@@ -19,7 +19,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func check(t *testing.T, err error) {
@@ -124,7 +123,7 @@ func (n *joined) checkComplete(t *testing.T) {
 
 func TestBackfillIsPaced(t *testing.T) {
 	o := newOrigin(t, cluster.FormatNewest, 3)
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := o.join(t)
 		n.run(t)
 		n.after(t, 0, 2, 0)
@@ -145,7 +144,7 @@ func TestBackfillIsPaced(t *testing.T) {
 
 func TestBackfillBacksOff(t *testing.T) {
 	o := newOrigin(t, cluster.FormatNewest, 2)
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := o.join(t)
 		n.offline.Store(true)
 		n.run(t)
@@ -167,7 +166,7 @@ func TestBackfillBacksOff(t *testing.T) {
 
 func TestDamagedFilesAreReplaced(t *testing.T) {
 	o := newOrigin(t, cluster.FormatNewest, 2)
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := o.join(t)
 		n.run(t)
 		n.after(t, time.Minute, 0, 0)
@@ -186,7 +185,7 @@ func TestDamagedFilesAreReplaced(t *testing.T) {
 
 func TestOldFilesAreCompressedAfterTheUpgrade(t *testing.T) {
 	o := newOrigin(t, cluster.FormatRelease2, 2)
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := o.join(t)
 		n.run(t)
 		if n.after(t, time.Minute, 0, 0); len(n.glob(t, "*.audit")) != 2 {
@@ -209,7 +208,7 @@ func TestBackfillFollowsCatalogs(t *testing.T) {
 	if catalogs := slices.DeleteFunc(slices.Clone(o.files), func(s cluster.Segment) bool { return !s.Catalog }); len(catalogs) != 2 {
 		t.Fatalf("the history has %d catalogs, want 2", len(catalogs))
 	}
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := o.join(t)
 		n.offline.Store(true)
 		n.run(t)

@@ -7,10 +7,10 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // runFor replaces the Keeper, as a restart does, runs it for d, and then checks the gaps.
@@ -29,7 +29,7 @@ func (n *joined) runFor(t *testing.T, d time.Duration, missing, damaged int) {
 
 func TestDamageOutlastsARestart(t *testing.T) {
 	o := newOrigin(t, cluster.FormatNewest, 1)
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := o.join(t)
 		var log bytes.Buffer
 		n.config.Logger = slog.New(slog.NewTextHandler(&log, nil))
@@ -55,7 +55,7 @@ func TestDamageOutlastsARestart(t *testing.T) {
 
 func TestRestartsDoNotPostponeTheScrub(t *testing.T) {
 	o := newOrigin(t, cluster.FormatNewest, 1)
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const uptime = scrubInterval * 2 / 3
 		n := o.join(t)
 		n.runFor(t, time.Minute, 0, 0)

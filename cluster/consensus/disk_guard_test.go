@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // newTestGuard returns a guard over an in-memory faultyDisk. The guard behaves as if raft were
@@ -110,7 +108,7 @@ func startWatch(t *testing.T, g *guard) (end func()) {
 // A fault lasts until a write as large as the failed one succeeds. guard.watch detects that by
 // probing.
 func TestFaultLastsUntilThereIsRoom(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g, below := newTestGuard(t)
 		end := startWatch(t, g)
 		entry := entries(1, 1)
@@ -147,7 +145,7 @@ func TestFaultLastsUntilThereIsRoom(t *testing.T) {
 
 // checkWritable times out on a disk that hangs.
 func TestDiskThatHangsIsNotReady(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g, below := newTestGuard(t)
 		end := startWatch(t, g)
 		hold := make(chan struct{})
@@ -215,7 +213,7 @@ func TestHalfReplacedEndIsFatal(t *testing.T) {
 
 // The gate rejects requests while raft is blocked, so that connections do not pile up.
 func TestGateRefusesWhatRaftDoesNotTake(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := &gate{rpcs: make(chan raft.RPC), closed: make(chan struct{})}
 		if err := g.deliver(raft.RPC{}); !errors.Is(err, errStuck) {
 			t.Errorf("deliver: %v, want %v", err, errStuck)

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // joinAppend returns the append for the join of the given number of servers.
@@ -123,7 +123,7 @@ func FuzzDecodePack(f *testing.F) {
 
 // TestGrouper checks that a lone proposal does not wait, and that those which follow it wait together.
 func TestGrouper(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var g grouper
 		began, released := time.Now(), make(chan time.Duration)
 		for _, at := range []time.Duration{0, 10, 60, 130, 500} {

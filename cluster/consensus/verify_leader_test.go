@@ -5,15 +5,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestVerifyRoundsAreShared makes a call every millisecond for a second. The leadership is lost
 // halfway, so each later call must fail, even if an earlier round is still running.
 func TestVerifyRoundsAreShared(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		v, lostAt := &verifyRounds{turn: make(chan struct{}, 1)}, time.Now().Add(450*time.Millisecond)
 		var succeeded atomic.Int64
 		round := func(uint64) error {

@@ -10,12 +10,12 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestCheckBoltWhileProcessesStart repeatedly opens a store while child processes are being
@@ -32,7 +32,7 @@ func TestCheckBoltWhileProcessesStart(t *testing.T) {
 			_ = exec.CommandContext(ctx, "true").Run()
 		}
 	})
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for range 300 {
 			store, err := OpenObjects(path)
 			if err != nil {

@@ -11,19 +11,19 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/gitsync"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestWebhookChannel checks a webhook's payload, and verifies its Standard Webhooks signature with
 // the receiver in gitsync.
 func TestWebhookChannel(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(desired.Channel{Name: "pager", Type: desired.WebhookChannel, URLSecret: "ops-url", Secret: "signing", Events: desired.NoticeKinds()}))
 		stop := r.lead()
 		defer stop()
@@ -65,7 +65,7 @@ func TestErrorsContainNoSecrets(t *testing.T) {
 			return respond(http.StatusForbidden, "you said "+c.url+" "+c.header.Get("Authorization")+" "+c.body)
 		},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			settings := forge(desired.GitHub, "https://api.github.com")
 			settings.Channels = []desired.Channel{
 				{Name: "ops", Type: desired.SlackChannel, URLSecret: "ops-url", Events: desired.NoticeKinds()},
@@ -173,7 +173,7 @@ func TestClient(t *testing.T) {
 
 // TestClientGivesUp checks that a request to an unresponsive receiver fails after requestTimeout.
 func TestClientGivesUp(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		silent := roundTripper(func(r *http.Request) (*http.Response, error) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()

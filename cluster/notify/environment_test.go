@@ -3,16 +3,16 @@ package notify
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // Clusters with the same name and different environments write different commit statuses.
 func TestCommitStatusesNameTheEnvironment(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
 		stop := r.lead()
 		defer stop()
@@ -25,7 +25,7 @@ func TestCommitStatusesNameTheEnvironment(t *testing.T) {
 }
 
 func TestProposedReleaseIsAnnouncedOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.set(addEnvironments)
 		defer r.lead()()

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
@@ -12,7 +13,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func forge(kind desired.Forge, api string) *desired.Notifications {
@@ -37,7 +37,7 @@ func (r *rig) wantStatuses(when string, want ...string) {
 
 // TestCommitStatuses checks the commit statuses over the life of a deployment.
 func TestCommitStatuses(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
 		r.deployment(status.Deployment{Name: "blog", Revision: revisionA, Target: revisionA, Health: status.HealthHealthy})
 		stop := r.lead()
@@ -84,7 +84,7 @@ func TestCommitStatuses(t *testing.T) {
 // TestWaitingThroughOtherPushes checks that a change that awaits approval is reported once per
 // content, even when unrelated pushes change its revision or the leader changes.
 func TestWaitingThroughOtherPushes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		settings := forge(desired.GitHub, "https://api.github.com")
 		r := newRig(t, settings)
 		r.content = strings.Repeat("1", 40)
@@ -123,7 +123,7 @@ func TestWaitingThroughOtherPushes(t *testing.T) {
 // TestApprovedAfterOtherPushes checks that a change's status stays on the commit that introduced
 // it, even if another push precedes the approval or the leader changes.
 func TestApprovedAfterOtherPushes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
 		r.content = strings.Repeat("1", 40)
 		stop := r.lead()
@@ -172,7 +172,7 @@ func TestForges(t *testing.T) {
 		{desired.Forgejo, "https://codeberg.org/api/v1", "https://codeberg.org/api/v1/repos/acme/fleet/statuses/" + revisionA,
 			map[string]string{"Authorization": "token S3CRET-token"}, "failure"},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, forge(test.kind, test.api))
 			r.deployment(shop(revisionA, revisionA, status.HealthDegraded, strings.Repeat("ä", 200)))
 			stop := r.lead()
@@ -211,7 +211,7 @@ func TestForges(t *testing.T) {
 // and that the same response from another forge is a failure.
 func TestGitLabDuplicateStatus(t *testing.T) {
 	for kind, failures := range map[desired.Forge]int{desired.GitLab: 0, desired.Gitea: 1} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, forge(kind, "https://git.example.com/api"))
 			r.answer = func(recorded) *http.Response {
 				return respond(http.StatusBadRequest, `{"message":"Cannot transition status via :enqueue from :pending (Reason(s): Status cannot transition via \"enqueue\")"}`)
@@ -230,7 +230,7 @@ func TestGitLabDuplicateStatus(t *testing.T) {
 // TestMissingSecret checks that a missing secret causes an audit event, and that delivery resumes
 // without a restart once the secret exists.
 func TestMissingSecret(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
 		delete(r.secrets, "token")
 		r.deployment(shop("", revisionA, status.HealthProgressing, ""))
@@ -266,7 +266,7 @@ func TestRefusedToken(t *testing.T) {
 		"any, expired":        {desired.GitLab, http.StatusUnauthorized, `{"message":"401 Unauthorized"}`, "is wrong, revoked or expired"},
 		"any, the host fails": {desired.GitLab, http.StatusBadGateway, "", ""},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, forge(test.kind, "https://git.example.com/api"))
 			r.answer = func(recorded) *http.Response { return respond(test.code, test.body) }
 			r.deployment(shop("", revisionA, status.HealthProgressing, ""))

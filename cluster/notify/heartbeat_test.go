@@ -4,12 +4,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func newHeartbeatRig(t *testing.T) *rig {
@@ -17,7 +17,7 @@ func newHeartbeatRig(t *testing.T) *rig {
 }
 
 func TestHeartbeat(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newHeartbeatRig(t)
 		index := r.state.Read().Index()
 		stop := r.lead()
@@ -45,7 +45,7 @@ func TestHeartbeat(t *testing.T) {
 }
 
 func TestFailedHeartbeatIsRetried(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newHeartbeatRig(t)
 		r.answer = func(c recorded) *http.Response { return respond(http.StatusNotFound, "no check "+c.url) }
 		index := r.state.Read().Index()

@@ -2,18 +2,18 @@ package notify
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestJobFailed checks that each failed run is reported, and so is the first successful run after a
 // failure.
 func TestJobFailed(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -14,12 +15,11 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestLifeOfADeployment checks the notifications over the life of a deployment.
 func TestLifeOfADeployment(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.deployment(shop("", revisionA, status.HealthMissing, "nothing of it runs yet"))
 		stop := r.lead()
@@ -53,7 +53,7 @@ func TestLifeOfADeployment(t *testing.T) {
 // TestCertificates checks that certificate problems are reported, and that issuance and renewal are
 // reported only after a problem.
 func TestCertificates(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()
@@ -88,7 +88,7 @@ func TestCertificates(t *testing.T) {
 
 // TestDrained checks the notifications that a node is drained and that it is active again.
 func TestDrained(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer func() { stop() }()
@@ -117,7 +117,7 @@ func TestDrained(t *testing.T) {
 // TestNotices checks that refusals, pending approvals, invalid revisions, down nodes and drift
 // are each reported once, with their command if they have one.
 func TestNotices(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()
@@ -177,7 +177,7 @@ func TestNotices(t *testing.T) {
 // TestNewLeaderDoesNotRepeat checks that a new leader does not repeat earlier notifications, and
 // that the first leader does not report deployments that were already healthy.
 func TestNewLeaderDoesNotRepeat(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.deployment(shop(revisionA, revisionA, status.HealthHealthy, ""))
 		r.deployment(status.Deployment{Name: "blog", Revision: revisionA, Target: revisionA, Health: status.HealthDegraded, Reason: "db: no node"})
@@ -210,7 +210,7 @@ func TestNewLeaderDoesNotRepeat(t *testing.T) {
 // TestSameIDFromTwoLeaders checks that a new leader resends an unrecorded message with the same ID,
 // and that a recurring problem gets a new ID.
 func TestSameIDFromTwoLeaders(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(desired.Channel{Name: "pager", Type: desired.WebhookChannel, URL: "https://pager.example.com", Secret: "signing", Events: desired.NoticeKinds()}))
 		id := func(when string) string {
 			t.Helper()
@@ -263,7 +263,7 @@ func TestSameIDFromTwoLeaders(t *testing.T) {
 // TestChannelSubscriptions checks that a channel receives only the kinds that it subscribes to, and
 // the end of each problem.
 func TestChannelSubscriptions(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops", desired.NoticeDegraded)))
 		stop := r.lead()
 		defer stop()
@@ -279,7 +279,7 @@ func TestChannelSubscriptions(t *testing.T) {
 // TestReceiversFollowClusterYAML checks that a new channel receives the current problems, a changed
 // channel receives no duplicates, and a removed channel receives nothing.
 func TestReceiversFollowClusterYAML(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		r.deployment(shop(revisionA, revisionA, status.HealthDegraded, "x"))
 		stop := r.lead()
@@ -307,7 +307,7 @@ func TestReceiversFollowClusterYAML(t *testing.T) {
 // TestFailureIsRetried checks that retries back off, that only the newest message of a subject is
 // delivered, and that a lasting outage causes only one audit event.
 func TestFailureIsRetried(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops"), slack("other")))
 		r.answer = func(c recorded) *http.Response {
 			if strings.HasSuffix(c.url, "/ops") {
@@ -346,7 +346,7 @@ func TestFailureIsRetried(t *testing.T) {
 // TestDriftIsNotReplaced checks that a new drift message does not replace an older one in the
 // queue.
 func TestDriftIsNotReplaced(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.answer = func(recorded) *http.Response { return nil }
 		stop := r.lead()
@@ -378,7 +378,7 @@ func (r *rig) events(kind cluster.EventType) (messages []string) {
 }
 
 func TestFinalFailureIsNotRetried(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.answer = func(recorded) *http.Response { return respond(http.StatusBadRequest, "invalid_payload") }
 		stop := r.lead()
@@ -399,7 +399,7 @@ func TestFinalFailureIsNotRetried(t *testing.T) {
 
 // TestRetryAfter checks that retries honour the Retry-After header, up to one hour.
 func TestRetryAfter(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.answer = func(recorded) *http.Response {
 			response := respond(http.StatusTooManyRequests, "")
@@ -426,7 +426,7 @@ func TestRetryAfter(t *testing.T) {
 // TestQueueIsBounded checks that a blocked receiver's queue drops messages beyond maxQueue instead
 // of blocking the notifier.
 func TestQueueIsBounded(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		gate := make(chan struct{})
 		r.answer = func(recorded) *http.Response { <-gate; return respond(http.StatusOK, "") }
@@ -473,7 +473,7 @@ func TestDeliveryEvents(t *testing.T) {
 
 // TestFailingRequests changes only the status, because the counts are in neither the state nor the view.
 func TestFailingRequests(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.deployment(shop(revisionA, revisionA, status.HealthHealthy, ""))
 		stop := r.lead()
@@ -496,7 +496,7 @@ func TestFailingRequests(t *testing.T) {
 
 // TestExpiryIsAnnouncedInAnIdleCluster changes only the status when the notice period begins.
 func TestExpiryIsAnnouncedInAnIdleCluster(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		key := status.Expiry{Kind: status.ExpiryKey, Name: "alice", ID: "ABCD", At: time.Now().Add(status.ExpiryNotice + 24*time.Hour)}
 		r.set(func(st *status.Status, _ *verified.View) { st.Expiries = []status.Expiry{key} })

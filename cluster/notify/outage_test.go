@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -13,7 +14,6 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/outcomes"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // pager is a channel that subscribes only to degraded, in a cluster with the real scheduler, status and
@@ -106,7 +106,7 @@ func faultOf(kind status.FaultKind, object string) status.Fault {
 }
 
 func TestNoFaultHidesAnother(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops", desired.NoticeDegraded)))
 		r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 		r.deployment(withFaults())
@@ -146,7 +146,7 @@ func TestNoFaultHidesAnother(t *testing.T) {
 
 // Receivers of released versions end an alarm at the next "converged".
 func TestRecoveryIsConvergedForItsSubscribers(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.deployment(withFaults())
 		defer r.lead()()
@@ -168,7 +168,7 @@ func TestQuietOutageIsNotCalledOver(t *testing.T) {
 }
 
 func TestFaultsAreEventsWithoutChannels(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 		r.deployment(withFaults(faultOf(status.FaultReplicas, "web")))
@@ -195,7 +195,7 @@ func TestFaultsAreEventsWithoutChannels(t *testing.T) {
 }
 
 func TestGapIsReportedOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops", desired.NoticeDegraded)))
 		r.gap = Gap{From: time.Now().Add(-95 * time.Second), Until: time.Now()}
 		defer r.lead()()

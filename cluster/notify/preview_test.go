@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -13,7 +14,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // addEnvironments gives shop production, staging and the preview pr1. The environment "new" has no approved revision.
@@ -38,7 +38,7 @@ func waitingIn(revision string, deployments ...string) func(*status.Status, *ver
 func TestPreviewsSendNothing(t *testing.T) {
 	const messages, statuses = 6, 2
 	for name, want := range map[string]int{"shop--staging": messages + statuses, "shop--pr1": 0} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			settings := forge(desired.GitHub, "https://api.github.com")
 			settings.Channels = []desired.Channel{slack("ops")}
 			r := newRig(t, settings)
@@ -70,7 +70,7 @@ func TestWaitingCommitSilencesOnlyNewEnvironments(t *testing.T) {
 		"shop--staging":    {"*awaiting-approval*"},
 		"invalid--staging": {"*awaiting-approval*"},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, channels(slack("ops")))
 			r.declaresPreview = func(_ context.Context, _, revision string) (bool, error) { return revision == revisionB, nil }
 			r.set(addEnvironments)
@@ -85,7 +85,7 @@ func TestWaitingCommitSilencesOnlyNewEnvironments(t *testing.T) {
 }
 
 func TestNewEnvironmentWaitsForThePollingNode(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		settings := forge(desired.GitHub, "https://api.github.com")
 		settings.Channels = []desired.Channel{slack("ops")}
 		r := newRig(t, settings)
@@ -123,7 +123,7 @@ func TestNewEnvironmentWaitsForThePollingNode(t *testing.T) {
 }
 
 func TestOneMessageForAChangeInAllEnvironments(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.set(addEnvironments)
 		stop := r.lead()

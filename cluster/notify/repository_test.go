@@ -2,15 +2,15 @@ package notify
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestRepositoryProblems(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()

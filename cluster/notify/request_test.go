@@ -3,14 +3,14 @@ package notify
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestWaitingCommandsAreAnnouncedOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		defer r.lead()()
 		waiting := func(tag, reason string) status.Action {

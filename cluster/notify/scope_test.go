@@ -3,12 +3,12 @@ package notify
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // wantAsked checks which statuses the notifier has requested since the last call.
@@ -25,7 +25,7 @@ func (r *rig) wantAsked(when string, want ...string) {
 // TestEvaluatesOnlyWhatChanged also checks that a change which the notifier cannot see coming is
 // reported within fullInterval.
 func TestEvaluatesOnlyWhatChanged(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		blog := shop(revisionA, revisionA, status.HealthHealthy, "")
 		blog.Name = "blog"
@@ -58,7 +58,7 @@ func TestEvaluatesOnlyWhatChanged(t *testing.T) {
 // TestUsersOfAnAuthServiceAreEvaluated checks that an outage of a shared auth service is reported at once
 // for the deployments that use it.
 func TestUsersOfAnAuthServiceAreEvaluated(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		route := desired.Route{Auth: &desired.RouteAuth{Forward: &desired.ForwardAuth{Deployment: "shop", Service: "sso"}}}
 		r.view.Deployments["wiki"] = &verified.Accepted{Name: "wiki", Desired: &desired.Deployment{Routes: []desired.Route{route}}}

@@ -2,18 +2,18 @@ package notify
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestUpgradeFailed checks that failed upgrades are reported, and so is the next successful
 // upgrade.
 func TestUpgradeFailed(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()

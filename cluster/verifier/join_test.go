@@ -13,7 +13,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // join returns a node that has pinned a checkpoint and has no state yet.
@@ -210,7 +209,7 @@ func TestJoinWaitsForSegments(t *testing.T) {
 	}
 	all := leader.state.Read().Segments()
 	snapshot := leader.saved()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		node := leader.node(t)
 		if _, err := PinCheckpoint(node.dir, data, CheckpointHash(data)); err != nil {
 			t.Fatal(err)

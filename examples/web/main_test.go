@@ -11,9 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func env(vars map[string]string) func(string) string {
@@ -67,7 +66,7 @@ func TestAnswer(t *testing.T) {
 }
 
 func TestHealthFailsInTime(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := handler(env(map[string]string{"FAIL_HEALTH_AFTER": "2.5"}), time.Now())
 		status := func() int {
 			w := httptest.NewRecorder()

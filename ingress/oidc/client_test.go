@@ -19,7 +19,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func wantProblem(t *testing.T, n *Client, want string) {
@@ -139,7 +138,7 @@ func (s *staticIssuer) newNode(t *testing.T) *node {
 }
 
 func TestRunWorksOnlyOnDemand(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &staticIssuer{document: staticDocument}
 		s.down.Store(true)
 		n := s.newNode(t)

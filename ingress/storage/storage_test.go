@@ -18,8 +18,6 @@ import (
 	"time"
 
 	"github.com/caddyserver/certmagic"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // fakeSealer is a Sealer that only inverts the bits.
@@ -225,7 +223,7 @@ func TestLockHonoursItsContext(t *testing.T) {
 
 // A node that waited for another node's order does not hold the cluster-wide lock afterwards.
 func TestWaitForAnotherNodesOrder(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		backend := newMemory()
 		one, two := newStorage(t, backend), newStorage(t, backend)
 		ctx := t.Context()
@@ -258,7 +256,7 @@ func TestWaitForAnotherNodesOrder(t *testing.T) {
 // After a lost response, the request is retried with the same ID and applied once. If the backend
 // stays unavailable, the write fails after Config.Patience.
 func TestChangeHappensOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		backend := newMemory()
 		s := newStorage(t, backend)
 		backend.drop = 2
@@ -349,7 +347,7 @@ func TestReadsWhileBackendIsUnavailable(t *testing.T) {
 }
 
 func TestPrune(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		backend := newMemory()
 		one, two := newStorage(t, backend), newStorage(t, backend)
 		for _, key := range []string{"a/b", "a/c"} {

@@ -13,8 +13,6 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // resolver is a set of fake upstreams that records their queries. It is safe for concurrent use.
@@ -114,7 +112,7 @@ type world struct {
 
 // inBubble runs test against a server with the given number of upstreams, starting at 192.0.2.1.
 func inBubble(t *testing.T, upstreams int, test func(w *world)) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := &resolver{}
 		c := Config{Listeners: []Listener{{address("10.64.0.17"), "front"}}}
 		for i := range upstreams {

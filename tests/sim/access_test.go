@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -30,7 +31,6 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // rpcMethods returns the methods of the Peer and Join services by SERVICE/METHOD.
@@ -76,7 +76,7 @@ type memberTest struct {
 
 func runMemberTest(t *testing.T, test func(*memberTest)) {
 	f := newFleet(t, extras{volume: "x-jaco-node: n2", nodes: ", n3: {ingress: true}"})
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, f, 4)
 		defer w.end()
 		if err := w.form(); err != nil {

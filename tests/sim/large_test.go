@@ -13,11 +13,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 const (
@@ -45,7 +45,7 @@ type largeCluster struct {
 func runLarge(t *testing.T, nodes, deployments int, test func(*largeCluster)) {
 	t.Helper()
 	f := newLargeFleet(t, deployments)
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := &largeCluster{world: newWorld(t, f, nodes), deployments: deployments}
 		defer c.end()
 		for _, m := range c.machines {

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestVerifiedPromotion promotes a deployment on a cluster that runs both environments. The receipts
@@ -31,7 +31,7 @@ func TestVerifiedPromotion(t *testing.T) {
 		map[string]string{"trust.yaml": trust, "keys/alice.pub": alice.Public, "cluster.yaml": "sync: {interval: 5s}\n"}, signed("Anchor")))}}
 	rig.Must[string](t)(repo.Git(ctx, "push", "origin", "HEAD:refs/heads/main"))
 
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, w := t.Context(), newWorld(t, f, 3)
 		defer w.end()
 		if err := w.form(); err != nil {

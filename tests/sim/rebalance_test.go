@@ -3,9 +3,8 @@ package sim
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 const rebalanceMachines = 3
@@ -29,7 +28,7 @@ func (w *world) spread() string {
 // its share back, and web must keep all its replicas during that rebalancing.
 func TestRebalance(t *testing.T) {
 	f := newFleet(t, extras{})
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, f, rebalanceMachines)
 		defer w.end()
 		if err := w.form(); err != nil {

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestRecover loses two of three voters and recovers the cluster on the third, together with a
@@ -40,7 +40,7 @@ func TestRecoverInterrupted(t *testing.T) {
 }
 
 func playRecovery(t *testing.T, f *fleet, play func(*recovery)) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, f, 4)
 		defer w.end()
 		w.retention = cluster.Retention{Claims: 1, Bytes: 1 << 20, Commits: 1}

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // number returns an integer environment variable, or otherwise if it is not set.
@@ -53,7 +53,7 @@ func playSeeds(t *testing.T, f *fleet, stream uint64, seeds int, size func(*rand
 	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				dice := rand.New(rand.NewPCG(uint64(seed), stream))
 				count, f := size(dice), f
 				if count < fewMachines && f.small != nil {

@@ -9,9 +9,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestDifference(t *testing.T) {
@@ -60,7 +59,7 @@ func TestProbePort(t *testing.T) {
 			_, _ = io.WriteString(c, "HTTP/1.0 503 Unavailable\r\n\r\n")
 		}, Answer{Open: true, Status: http.StatusServiceUnavailable}},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			client, server := net.Pipe()
 			go func() {
 				defer server.Close()
@@ -126,7 +125,7 @@ func TestReadTargets(t *testing.T) {
 }
 
 func TestAwaitContinuesWhileThereIsProgress(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const interval, stuck = stallTimeout - 5*time.Second, 2
 		began := time.Now()
 		problems := Await(t.Context(), func() []string { return make([]string, max(5-int(time.Since(began)/interval), stuck)) })

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // large returns a cluster of 1,000 deployments with 10 replicas each.
@@ -76,7 +75,7 @@ func (c *countingSource) Status() *status.Status {
 // large cluster is idle for an hour.
 func TestIdle(t *testing.T) {
 	status := large(t).status
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &countingSource{source: &source{status: status, changed: make(chan struct{})}}
 		d := New(s, time.Now)
 		mux := http.NewServeMux()

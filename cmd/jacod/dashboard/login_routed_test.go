@@ -8,8 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // visitor simulates a browser that connects through the ingress and keeps its cookie.
@@ -112,7 +110,7 @@ func TestCrossSiteLoginIsRejected(t *testing.T) {
 
 func TestRevocationEndsSessionAndEventStream(t *testing.T) {
 	s := example(t)
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s.changed = make(chan struct{})
 		d := New(s, func() time.Time { return noon })
 		v := &visitor{handler: d.Remote(), address: "192.0.2.1"}

@@ -15,7 +15,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // witnessedCluster is the leader and the view that the node n1 knows.
@@ -73,7 +72,7 @@ func (c *witnessedCluster) boot(t *testing.T) (w *leaderWitness, cutPower func()
 func TestGapAfterPowerCut(t *testing.T) {
 	for off, isReported := range map[time.Duration]bool{5 * time.Second: false, 45 * time.Second: true,
 		3 * time.Hour: true} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newWitnessedCluster(t, desired.Channel{Name: "ops"})
 			w, cutPower := c.boot(t)
 			c.lead("n1", time.Hour+7*time.Second)
@@ -99,7 +98,7 @@ func TestGapAfterPowerCut(t *testing.T) {
 }
 
 func TestGapOnlyIfTheClusterHadNoLeader(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newWitnessedCluster(t)
 		w, cutPower := c.boot(t)
 		defer cutPower()

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // fakePort is a placeholder for an open listener.
@@ -24,7 +24,7 @@ type fakePort struct{ net.Listener }
 
 // TestOpenPort opens a port that another process holds for ten seconds.
 func TestOpenPort(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		log := &safeBuffer{}
 		w := newWaitReporter(slog.New(slog.NewTextHandler(log, nil)))
 		var told []string

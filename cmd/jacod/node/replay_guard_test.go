@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // bootedAt is the /proc file system of a machine that booted at this time.
@@ -22,7 +22,7 @@ func (b bootedAt) Open(name string) (fs.File, error) {
 }
 
 func TestReplayGuard(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var offset atomic.Int64
 		clock := func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
 		guard := newReplayGuard("n1", bootedAt(time.Now().Add(-time.Hour)), clock)

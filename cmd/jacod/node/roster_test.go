@@ -12,7 +12,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/signing"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // TestKnownMembers checks that a starting node knows the saved members, without which a stopped
@@ -62,7 +61,7 @@ func TestKnownMembers(t *testing.T) {
 // TestCatchUpUsesLatestIndex checks that a false index from a dishonest leader is replaced by the
 // next leader's index.
 func TestCatchUpUsesLatestIndex(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 		c := newCatchUp()
 		guard := &stateGuard{state: state, views: emptyViews{}, halted: func() error { return nil },

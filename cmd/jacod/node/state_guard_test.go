@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
@@ -20,7 +21,6 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/node/address"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
 	"github.com/jaco-sh/jaco/signing"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // oneContainer is an engine with one running container. It counts the calls that stop or remove it.
@@ -249,7 +249,7 @@ func TestBadStateStopsNoContainer(t *testing.T) {
 		}, func(r *guardRig) { r.replace(guardGenesis(), event(), event(), event()) }, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				r := newGuardRig(t)
 				test.begin(r)
 				stop := r.run()
@@ -302,7 +302,7 @@ func (e *quietEdge) Recv() (*edgestate.Report, error) {
 // TestEdgeFollowsRestoredCluster checks that the edge gets an older state once that is accepted,
 // even without new log entries.
 func TestEdgeFollowsRestoredCluster(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newGuardRig(t)
 		m := r.member
 		m.clock, m.logger, m.info.Node = time.Now, slog.New(slog.DiscardHandler), "n1"

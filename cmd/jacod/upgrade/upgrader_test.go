@@ -8,13 +8,13 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // transport is an http.RoundTripper that responds with the function's result.
@@ -77,7 +77,7 @@ func (n *node) run(t *testing.T, most time.Duration) time.Duration {
 }
 
 func TestUpgrader(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
 		want := release("v2.0.0", "https://example.com", fakeJacod)
 		old := newNode(t, store, "v1.0.0", want)
@@ -113,7 +113,7 @@ func TestUpgrader(t *testing.T) {
 
 // If the edge does not start in the new version, the whole node rolls back.
 func TestEdgeIsOnTrialToo(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
 		newNode(t, store, "v1.0.0", release("v2.0.0", "https://example.com", fakeJacod)).run(t, time.Hour)
 		next := newNode(t, store, "v2.0.0", nil)
@@ -131,7 +131,7 @@ func TestEdgeIsOnTrialToo(t *testing.T) {
 }
 
 func TestUpgraderGivesUp(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
 		want := release("v2.0.0", "https://example.com", fakeJacod)
 		newNode(t, store, "v1.0.0", want).run(t, time.Hour)
@@ -166,7 +166,7 @@ func TestUpgraderGivesUp(t *testing.T) {
 // TestUpgraderPrunesRejectedPrograms downloads programs that report another version than the
 // commit names. Only the last download is kept.
 func TestUpgraderPrunesRejectedPrograms(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
 		for _, version := range []string{"v3.0.0", "v3.0.1"} {
 			newNode(t, store, "v1.0.0", release(version, "https://example.com", fakeJacod)).run(t, time.Minute)

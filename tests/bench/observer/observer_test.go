@@ -6,9 +6,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // script returns the message of a service's nth response, sent at the given time.
@@ -47,7 +46,7 @@ func TestAwait(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				start := time.Now()
 				c := &Client{http: &http.Client{Transport: &scriptedTransport{start: start, respond: respond}}}
 				at, err := c.Await(t.Context(), Goal{Services: []string{"web"}, Message: "new", Replicas: 3})

@@ -11,9 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // maxFailures is the number of failing histories after which a run ends.
@@ -97,7 +96,7 @@ func report(t *testing.T, seed string, steps []step, problem string) {
 
 // run runs a history and returns the first violation, if any, and the log.
 func run(t *testing.T, seed string, steps []step) (problem, log string) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		w := newWorld(ctx, seed)
 		w.play(steps)

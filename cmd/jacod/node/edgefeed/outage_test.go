@@ -12,7 +12,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // refusingEdge reports a ready firewall. If refusal is set, it then ends the connection with that error.
@@ -39,7 +38,7 @@ func (e *refusingEdge) Recv() (*edgestate.Report, error) {
 }
 
 func TestRefusingEdgeIsAProblem(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const refusal = "this is the edge of shop-prod, not of n1"
 		var log bytes.Buffer
 		repairAt := time.Now().Add(time.Minute)

@@ -5,15 +5,15 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestRefusedEventsBackOff(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		start, current := time.Now(), make(chan struct{})
 		close(current)
 		var attempts []time.Duration

@@ -17,7 +17,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // auditLog collects the entries of queues.
@@ -56,7 +55,7 @@ func execOf(replica, program string) engine.ManualExec {
 
 func TestExecSurvivesOutageAndRestart(t *testing.T) {
 	directory := t.TempDir()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		log := &auditLog{leaderless: true}
 		q, stop := log.start(t, directory, "a")
 		q.Add(execOf("r1", "sh"))
@@ -84,7 +83,7 @@ func TestExecSurvivesOutageAndRestart(t *testing.T) {
 
 func TestFloodIsBoundedAndCounted(t *testing.T) {
 	directory := t.TempDir()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		log := &auditLog{}
 		q, stop := log.start(t, directory, "a")
 		const execs, minutes = 300, 2
@@ -118,7 +117,7 @@ func TestFloodIsBoundedAndCounted(t *testing.T) {
 
 func TestRefusedEntryBacksOff(t *testing.T) {
 	directory := t.TempDir()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		var attempts []time.Duration
 		q := Open(Config{

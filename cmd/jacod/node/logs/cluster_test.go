@@ -14,7 +14,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // fakeNodes is a set of nodes. Each has one replica with the node's name.
@@ -111,7 +110,7 @@ func (f *fakeNodes) read(ctx context.Context, node string, request rpc.LogsReque
 // same must hold for nodes of an older version.
 func TestFollowLosesANode(t *testing.T) {
 	for _, old := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			nodes := newFakeNodes("n1", "n2")
 			nodes.old = old
 			nodes.write(" long ago", "n1", "n2")
@@ -153,7 +152,7 @@ func TestFollowLosesANode(t *testing.T) {
 // TestLogsOfUnreachableNode checks that an unreachable node yields a notice next to the other
 // nodes' lines, and that a following client gets all its lines when it returns.
 func TestLogsOfUnreachableNode(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newFakeNodes("n1", "n2", "n3")
 		nodes.write(" 1", "n1", "n2", "n3")
 		wait.Sleep(t.Context(), time.Hour)
@@ -179,7 +178,7 @@ func TestLogsOfUnreachableNode(t *testing.T) {
 
 // TestOnlyNewLines checks that a tail of 0 omits past lines.
 func TestOnlyNewLines(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newFakeNodes("n1")
 		nodes.write(" old", "n1")
 		wait.Sleep(t.Context(), time.Hour)
@@ -215,7 +214,7 @@ func TestNoLines(t *testing.T) {
 
 // TestFollowNewReplicas checks that a replica that starts later is followed too.
 func TestFollowNewReplicas(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		logs := &fakeLogs{lines: map[string][]int{"a": {1}, "b": {2}}}
 		var mu sync.Mutex
 		all, changed, ended := nodeOf(logs, "a").Replicas(), make(chan struct{}), false

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -16,7 +17,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // fakeLogs holds the timestamps of each container's lines in seconds, by container ID.
@@ -182,7 +182,7 @@ func TestMergeKeepsAll(t *testing.T) {
 func TestLogsEnd(t *testing.T) {
 	enough := errors.New("enough")
 	for _, follow := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) { // fails if a goroutine leaks
+		synctest.Test(t, func(t *testing.T) { // fails if a goroutine leaks
 			logs := &fakeLogs{lines: map[string][]int{"a": {1, 2, 3}, "b": {1, 2, 3}, "c": {1, 2}}}
 			logs.addSaved("c")
 			seen := 0

@@ -16,7 +16,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // idlePort is a listener that receives no connections. Unlike a real port, it works in virtual time.
@@ -32,7 +31,7 @@ func (idlePort) Addr() net.Addr              { return new(net.TCPAddr) }
 // TestListenerFollowsConfig enables the listener, moves it to a port that is taken for a while, and
 // disables it.
 func TestListenerFollowsConfig(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var config atomic.Pointer[edgestate.Metrics]
 		var changed wait.Signal
 		var taken atomic.Bool

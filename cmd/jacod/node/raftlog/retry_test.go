@@ -3,14 +3,14 @@ package raftlog
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestLeaderRetry(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var leader wait.Signal
 		retry := &Retry{backoff: wait.Backoff{Min: time.Second, Max: time.Minute}, watch: leader.Changed, changed: leader.Changed()}
 		time.AfterFunc(4*time.Second, leader.Broadcast)

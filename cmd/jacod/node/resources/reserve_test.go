@@ -8,8 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 const fakeReserveParts = 4
@@ -57,7 +55,7 @@ func TestReserveIsReleasedAndRefilled(t *testing.T) {
 		{name: "the released space is still free", after: refillInterval / 2, parts: 1},
 		{name: "the disk has room again", after: refillInterval / 2, parts: 4},
 	}
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		reserve, current := &fakeReserve{}, steps[0]
 		current.wanted = false
 		k := NewReserveKeeper(ReserveDeps{

@@ -7,9 +7,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 	"github.com/jaco-sh/jaco/tests/harness/rig/gotest"
 )
 
@@ -60,7 +60,7 @@ test: 1 passed, 2 failed, 0 skipped
 }
 
 func TestProgress(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		p := newProgress(&out, "packages", 3)
 		p.during(t.Context(), func() {
