@@ -442,14 +442,13 @@ func (x *executor) inspectTouched(ctx context.Context, d *actionResult) {
 // withError stores err in d, as either a final outcome or a retryable error.
 func (x *executor) withError(ctx context.Context, d actionResult, err error) actionResult {
 	var final *retry.FinalError
-	var later *retry.AfterError
 	switch {
 	case err == nil:
 	case errors.As(err, &final) && ctx.Err() == nil:
 		d.outcome = &outcome{phase: cluster.Failed, reason: engine.Reason(final.Error()), code: reasonCodeOf(err)}
 	default:
 		d.err = err
-		if errors.As(err, &later) {
+		if later, ok := errors.AsType[*retry.AfterError](err); ok {
 			d.retryAt, d.writer = later.At, later.Writer
 		}
 	}

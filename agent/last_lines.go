@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -103,8 +104,8 @@ func decodeLines(data []byte) ([]engine.LogLine, error) {
 // limitLines returns the longest suffix of lines that fits in maxLastBytes.
 func limitLines(lines []engine.LogLine) []engine.LogLine {
 	room := maxLastBytes
-	for i := len(lines) - 1; i >= 0; i-- {
-		if room -= len(lines[i].Text); room < 0 {
+	for i, line := range slices.Backward(lines) {
+		if room -= len(line.Text); room < 0 {
 			return lines[i+1:]
 		}
 	}

@@ -66,8 +66,8 @@ func (f *filler) fill(v reflect.Value) {
 	}
 	switch v.Kind() {
 	case reflect.Struct:
-		for i := range v.NumField() {
-			f.fill(v.Field(i))
+		for _, field := range v.Fields() {
+			f.fill(field)
 		}
 		if p, ok := v.Addr().Interface().(*signing.Pending); ok {
 			p.ProposedBy = "" // the log does not store it; the reason names the forge

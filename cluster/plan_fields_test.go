@@ -17,8 +17,8 @@ func fillZeroFields(t *testing.T, v reflect.Value) {
 	t.Helper()
 	switch kind := v.Kind(); {
 	case kind == reflect.Struct && v.Type().PkgPath() == reflect.TypeFor[Replica]().PkgPath():
-		for i := range v.NumField() {
-			fillZeroFields(t, v.Field(i))
+		for _, field := range v.Fields() {
+			fillZeroFields(t, field)
 		}
 	case !v.IsZero():
 	case v.Type() == reflect.TypeFor[time.Time]():

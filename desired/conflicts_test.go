@@ -3,6 +3,7 @@ package desired
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -163,9 +164,7 @@ func TestConflictsProperty(t *testing.T) {
 // those in active.
 func runningAfter(active, next map[string]*Deployment, refused map[string]Problems) map[string]*Deployment {
 	out := map[string]*Deployment{}
-	for name, d := range active {
-		out[name] = d
-	}
+	maps.Copy(out, active)
 	for name, d := range next {
 		if refused[name] == nil {
 			out[name] = d

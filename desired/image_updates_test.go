@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"maps"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -157,9 +158,7 @@ func TestSetImageTags(t *testing.T) {
 		if err := c.rep.err(); err != nil {
 			t.Fatal(err)
 		}
-		for name, value := range set {
-			before[name] = value
-		}
+		maps.Copy(before, set)
 		if diff := cmp.Diff(before, got); diff != "" {
 			t.Fatalf("read back (-want +got):\n%s", diff)
 		}

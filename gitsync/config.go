@@ -205,8 +205,7 @@ func (r Repository) validateHTTP(where endpoint) error {
 
 func parseSSHKey(key []byte) (ssh.Signer, error) {
 	signer, err := ssh.ParsePrivateKey(key)
-	var locked *ssh.PassphraseMissingError
-	if errors.As(err, &locked) {
+	if _, ok := errors.AsType[*ssh.PassphraseMissingError](err); ok {
 		return nil, errors.New("the ssh key has a passphrase; create a deploy key without one (ssh-keygen -t ed25519 -N '' -f deploy)")
 	}
 	if err != nil {

@@ -76,8 +76,7 @@ func findGroup(name string) (int, error) {
 		return noGroup, nil
 	}
 	g, err := user.LookupGroup(name)
-	var unknown user.UnknownGroupError
-	if errors.As(err, &unknown) {
+	if _, ok := errors.AsType[user.UnknownGroupError](err); ok {
 		return noGroup, nil
 	}
 	if err != nil {

@@ -290,15 +290,15 @@ func (j *fakeJudge) Evaluate(_ context.Context, src signing.Source, tip signing.
 		id = commit.Parents[0]
 	}
 	e := &Evaluation{From: j.accepted, To: j.accepted, Token: j}
-	for i := len(chain) - 1; i >= 0; i-- {
-		if strings.HasPrefix(chain[i].Message, "bad") {
-			e.Refusal = &signing.Refusal{Commit: chain[i].ID, Reason: signing.ReasonUnsigned, Detail: "it has no signature"}
+	for i, c := range slices.Backward(chain) {
+		if strings.HasPrefix(c.Message, "bad") {
+			e.Refusal = &signing.Refusal{Commit: c.ID, Reason: signing.ReasonUnsigned, Detail: "it has no signature"}
 			break
 		}
 		if j.step > 0 && len(chain)-1-i == j.step {
 			break
 		}
-		e.To = chain[i].ID
+		e.To = c.ID
 	}
 	fresh, err := j.approve(recorder, tags)
 	if err != nil {

@@ -210,8 +210,7 @@ func (c *httpSession) explain(err error) error {
 		return err
 	}
 	// url.Error repeats the whole URL.
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err
 	}
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)

@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -18,9 +19,7 @@ var longText = strings.Repeat("a line of text\n", 1000)
 
 // serveLongText serves longText with ranges and an ETag. The query holds additional headers.
 func serveLongText(w http.ResponseWriter, r *http.Request) {
-	for name, values := range r.URL.Query() {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), r.URL.Query())
 	w.Header().Set("ETag", `"v1"`)
 	http.ServeContent(w, r, "file.txt", time.Time{}, strings.NewReader(longText))
 }
@@ -65,9 +64,7 @@ func TestCompress(t *testing.T) {
 func TestCompressKeepsConditionalRequests(t *testing.T) {
 	w := start(t, nil)
 	w.set(compressConfig(replica(t, "web", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		for name, values := range r.URL.Query() {
-			w.Header()[name] = values
-		}
+		maps.Copy(w.Header(), r.URL.Query())
 		http.ServeContent(w, r, "file.txt", time.Time{}, strings.NewReader(longText))
 	}))))
 	for _, path := range []string{`/?Etag="v1"`, `/?Etag="v1-gzip"&Content-Encoding=gzip`, `/?Etag="v1-gzip"`, `/?Etag="v1"&Content-Type=image/png`} {

@@ -241,8 +241,7 @@ func (h *handler) observe(w http.ResponseWriter, r *http.Request, next caddyhttp
 	recorder := &statusWriter{ResponseWriterWrapper: &caddyhttp.ResponseWriterWrapper{ResponseWriter: w}}
 	err := h.serveWithHeaders(recorder, r, next, m)
 	status := recorder.status
-	var failure caddyhttp.HandlerError
-	if errors.As(err, &failure) {
+	if failure, ok := errors.AsType[caddyhttp.HandlerError](err); ok {
 		status = failure.StatusCode
 	}
 	took := options.Now().Sub(start)

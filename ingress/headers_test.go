@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"maps"
 	"net/http"
 	"net/netip"
 	"reflect"
@@ -27,9 +28,7 @@ func TestHeadersThatArrive(t *testing.T) {
 	fromProxy["x-forwarded-for"], fromProxy["x-forwarded-prefix"] = []string{"192.0.2.9, 127.0.0.1"}, []string{"/outer/api"}
 	for trusted, want := range map[string]headerSet{"198.51.100.0/24": fromClient, "127.0.0.0/8": fromProxy} {
 		w.set(Config{Routes: []Route{route}, TrustedProxies: []netip.Prefix{netip.MustParsePrefix(trusted)}})
-		for name, values := range headerSetOf(ordinary) {
-			want[name] = values
-		}
+		maps.Copy(want, headerSetOf(ordinary))
 		for version := 1; version <= 2; version++ {
 			r := wireRequest{method: "GET", target: "/api/x", host: "a.example", headers: append(append(ordinary, standard...), respelled...)}
 			if status, err := r.send(w.http, version, nil); status != http.StatusOK {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"maps"
 	"strings"
 	"testing"
 
@@ -99,9 +100,7 @@ func (b *branch) sync() *Verdict {
 	if diff := cmp.Diff(b.stored(b.last.Position), b.stored(follower.Position)); diff != "" {
 		b.t.Fatalf("a follower reaches another position:\n%s", diff)
 	}
-	for id, tree := range b.last.Computed {
-		b.objects[id] = tree
-	}
+	maps.Copy(b.objects, b.last.Computed)
 	b.at = b.stored(b.last.Position)
 	return b.last
 }

@@ -2,6 +2,7 @@ package signing
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -92,9 +93,7 @@ func landings() map[string]landing {
 			b.add("", edits{blogEnv: "first", "deployments/shop/first": "x"})
 			b.add("", edits{blogEnv: gone, "deployments/shop/first": gone, blogFile: "second", shopFile: "second"})
 			restored := edits{blogFile: b.files[b.at.Commit][blogFile], shopFile: b.files[b.at.Commit][shopFile]}
-			for path, text := range result {
-				restored[path] = text
-			}
+			maps.Copy(restored, result)
 			b.add("", restored)
 		},
 		"merge": func(b *branch, base, head Hash, result edits) { b.mergeIn("hub", base, head, result) },

@@ -2,6 +2,7 @@ package signing
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -31,9 +32,7 @@ func TestEnvironmentTree(t *testing.T) {
 	r := newTestRepo(t)
 	own := edits{"compose.yaml": "1", "env/shared.env": "2", "env/prod/.env": "3", "env.txt": "4"}
 	all := edits{"env/staging/.env": "5", "env/typo/.env": "6"}
-	for path, content := range own {
-		all[path] = content
-	}
+	maps.Copy(all, own)
 	folder, computed := r.tree(all), Objects{}
 	got, err := EnvironmentTree(r, folder, "prod", computed)
 	if err != nil {

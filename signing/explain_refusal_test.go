@@ -423,7 +423,7 @@ func TestReanchorCommandWorks(t *testing.T) {
 func (g *gitClone) tags() []Hash {
 	g.tb.Helper()
 	var ids []Hash
-	for _, text := range strings.Fields(g.run(g.origin, nil, "git", "for-each-ref", "--format=%(objectname)", "refs/tags/approve")) {
+	for text := range strings.FieldsSeq(g.run(g.origin, nil, "git", "for-each-ref", "--format=%(objectname)", "refs/tags/approve")) {
 		id, err := ParseHash(text)
 		if err != nil {
 			g.tb.Fatal(err)

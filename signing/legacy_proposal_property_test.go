@@ -173,7 +173,7 @@ func TestRandomProposals(t *testing.T) {
 			}
 			for _, name := range v.Approved {
 				need := map[bool]int{true: 2, false: 1}[name == "shop"]
-				for _, line := range strings.Fields(strings.Join(slices.Collect(maps.Values(h.folder(id, name))), "\n")) {
+				for line := range strings.FieldsSeq(strings.Join(slices.Collect(maps.Values(h.folder(id, name))), "\n")) {
 					if !strings.HasPrefix(line, "forge") || running[line] {
 						continue
 					}

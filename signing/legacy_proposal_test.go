@@ -37,9 +37,7 @@ func newProposing(t *testing.T, files edits, extra ...string) *proposing {
 	r := newTestRepo(t)
 	anchor := r.commit("", "Anchor", edits{"trust.yaml": r.proposingText(1, extra...)})
 	all := edits{shopFile: "shop 1", blogFile: "blog 1", "deployments/blog/notes": "notes", clusterFile: "sync: 1"}
-	for path, content := range files {
-		all[path] = content
-	}
+	maps.Copy(all, files)
 	base := r.commit("alice", "Start\n\nDeploy-Target: main", all, anchor)
 	v := r.verifyTags(Position{Commit: anchor, Anchor: true}, base, r.tag("bob", "approve/all/start", base, "yes"), r.tag("ci", "approve/all/ci", base, "yes"))
 	if v.Refusal != nil || len(v.Pending) != 0 {

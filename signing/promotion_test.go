@@ -112,9 +112,7 @@ func (r *promotionRepo) sync(tags ...Hash) *Verdict {
 		if err != nil || v.Refusal != nil {
 			r.tb.Fatalf("verify: %v, %+v", err, v)
 		}
-		for id, object := range v.Computed {
-			r.objects[id] = object
-		}
+		maps.Copy(r.objects, v.Computed)
 		text, err := json.Marshal(Verdict{Position: v.Position, Pending: v.Pending, Approved: v.Approved})
 		if err != nil {
 			r.tb.Fatal(err)

@@ -54,8 +54,8 @@ type pathVersions struct {
 // See walkFolder for deployments that cannot be walked completely.
 func (c *comparison) walk(roots []pathVersions, visit func(path string, versions []version) error) error {
 	stack := make([]pathVersions, 0, len(roots)+8)
-	for i := len(roots) - 1; i >= 0; i-- {
-		stack = append(stack, roots[i])
+	for _, root := range slices.Backward(roots) {
+		stack = append(stack, root)
 	}
 	for len(stack) > 0 {
 		at := stack[len(stack)-1]
@@ -82,8 +82,8 @@ func (c *comparison) walk(roots []pathVersions, visit func(path string, versions
 		if err != nil {
 			return err
 		}
-		for i := len(children) - 1; i >= 0; i-- {
-			stack = append(stack, children[i])
+		for _, child := range slices.Backward(children) {
+			stack = append(stack, child)
 		}
 	}
 	return nil

@@ -30,8 +30,7 @@ func parsePattern(text string) (pattern, error) {
 		return pattern{}, fmt.Errorf("pattern %q: %q is not supported: the only wildcards are * and **", text, text[i])
 	}
 	p := pattern{literal: !strings.Contains(text, "*")}
-	segments := strings.Split(text, "/")
-	for _, segment := range segments {
+	for segment := range strings.SplitSeq(text, "/") {
 		switch {
 		case segment == "", segment == ".", segment == "..":
 			return pattern{}, fmt.Errorf("pattern %q: expected a path relative to the repository root, such as deployments/shop/**", text)

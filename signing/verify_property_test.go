@@ -108,9 +108,7 @@ func (w world) grow(t *rapid.T, r *testRepo, anchor Hash, honest bool) []Hash {
 			}
 			merger := rapid.SampledFrom(append(slices.Clone(signers), w.forges...)).Draw(t, "merger")
 			if rapid.IntRange(0, 2).Draw(t, "evil") == 0 && !slices.Contains(w.forges, merger) {
-				for path, content := range change() {
-					e[path] = content
-				}
+				maps.Copy(e, change())
 			}
 			add(r.commitAt(date(), merger, subject, clean(r, branch, e), branch, side), onChain)
 		case 8:

@@ -309,7 +309,7 @@ func TestFunctionLength(t *testing.T) {
 func TestNoCatchAllPackages(t *testing.T) {
 	_, files := parseModule(t)
 	for _, f := range files {
-		for _, part := range strings.Split(f.directory, "/") {
+		for part := range strings.SplitSeq(f.directory, "/") {
 			if slices.Contains([]string{"internal", "pkg", "util", "utils", "common", "types", "helpers"}, part) {
 				t.Errorf("%s: a package is named after what it holds, not %s", f.path, part)
 			}

@@ -123,8 +123,7 @@ func TestEveryFieldIsMapped(t *testing.T) {
 
 // fieldPaths lists the leaves of a struct, through pointers and slices.
 func fieldPaths(typ reflect.Type, prefix string) (paths []string) {
-	for i := range typ.NumField() {
-		f := typ.Field(i)
+	for f := range typ.Fields() {
 		elem := f.Type
 		for elem.Kind() == reflect.Pointer || elem.Kind() == reflect.Slice {
 			elem = elem.Elem()

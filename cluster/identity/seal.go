@@ -75,8 +75,7 @@ func Seal(name string, plaintext []byte, recipients map[string]string) (cluster.
 // and never contain plaintext.
 func (i *Identity) Open(item cluster.SealedItem) ([]byte, error) {
 	r, err := age.Decrypt(bytes.NewReader(item.Ciphertext), ageIdentities(i.current.Load().seals)...)
-	var noMatch *age.NoIdentityMatchError
-	if errors.As(err, &noMatch) {
+	if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
 		return nil, fmt.Errorf("open item %s on node %s: %w, only to %s: one of those nodes must encrypt it again",
 			item.Name, i.node, ErrNotRecipient, strings.Join(item.Recipients, ", "))
 	}

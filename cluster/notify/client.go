@@ -141,8 +141,7 @@ func encode(v any) ([]byte, error) {
 
 // withoutURL strips the URL, which may be a secret, from a net/http error.
 func withoutURL(err error) error {
-	var at *url.Error
-	if errors.As(err, &at) {
+	if at, ok := errors.AsType[*url.Error](err); ok {
 		return at.Err
 	}
 	return err

@@ -209,8 +209,7 @@ func (r *receiver) run(ctx context.Context) {
 // a longer delay with Retry-After, which is honored up to one hour.
 func retryDelay(failures int, err error) time.Duration {
 	delay := wait.Backoff{Min: minRetryDelay, Max: maxRetryDelay}.Delay(failures - 1)
-	var asked *retryError
-	if errors.As(err, &asked) {
+	if asked, ok := errors.AsType[*retryError](err); ok {
 		delay = max(delay, min(asked.after, time.Hour))
 	}
 	return delay

@@ -41,8 +41,7 @@ func TestWhatAMemberCanForge(t *testing.T) {
 		}
 		report, err := VerifyBundle(bytes.NewReader(forged), r.options())
 		if err != nil {
-			var failed *VerificationError
-			if !errors.As(err, &failed) {
+			if _, ok := errors.AsType[*VerificationError](err); !ok {
 				rt.Fatalf("no verdict: %v", err)
 			}
 			return

@@ -154,8 +154,7 @@ func TestBundleCutOrExtended(t *testing.T) {
 	}
 	for _, d := range damaged {
 		_, err := VerifyBundle(bytes.NewReader(d), opts)
-		var failed *VerificationError
-		if !errors.As(err, &failed) {
+		if _, ok := errors.AsType[*VerificationError](err); !ok {
 			t.Errorf("%d of %d bytes: %v", len(d), len(bundle), err)
 		}
 	}

@@ -75,16 +75,16 @@ func TestStatusFieldsAreDocumented(t *testing.T) {
 // fieldsOfType returns the JSON paths of a struct's fields. The path of a slice ends in "[]".
 func fieldsOfType(kind reflect.Type, prefix string) []string {
 	var fields []string
-	for i := range kind.NumField() {
-		if kind.Field(i).Anonymous {
-			fields = append(fields, fieldsOfType(kind.Field(i).Type, prefix)...)
+	for field := range kind.Fields() {
+		if field.Anonymous {
+			fields = append(fields, fieldsOfType(field.Type, prefix)...)
 			continue
 		}
-		name, _, _ := strings.Cut(kind.Field(i).Tag.Get("json"), ",")
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		if name == "-" {
 			continue
 		}
-		path, inner := prefix+name, kind.Field(i).Type
+		path, inner := prefix+name, field.Type
 		if inner.Kind() == reflect.Slice {
 			path, inner = path+"[]", inner.Elem()
 		}

@@ -220,13 +220,13 @@ func readFirewalld(ctx context.Context, host *Host) ([]firewall, []Finding) {
 		if fields["target"] == "ACCEPT" {
 			return true
 		}
-		for _, service := range strings.Fields(fields["services"]) {
+		for service := range strings.FieldsSeq(fields["services"]) {
 			if service == "http" && portSpec(port) == "80/tcp" || service == "https" && portSpec(port) == "443/tcp" ||
 				service == "http3" && portSpec(port) == "443/udp" {
 				return true
 			}
 		}
-		for _, entry := range strings.Fields(fields["ports"]) {
+		for entry := range strings.FieldsSeq(fields["ports"]) {
 			ports, protocol, _ := strings.Cut(entry, "/")
 			if protocol == port.Protocol && portListContains(ports, port.Address.Port()) {
 				return true

@@ -225,8 +225,8 @@ func kernelChain(c *chain) *nftables.Chain {
 	if c.base != nil {
 		policy := nftables.ChainPolicyAccept
 		k.Type = nftables.ChainType(c.base.kind)
-		k.Hooknum = nftables.ChainHookRef(nftables.ChainHook(c.base.hook.number))
-		k.Priority = nftables.ChainPriorityRef(nftables.ChainPriority(c.base.priority.value))
+		k.Hooknum = new(nftables.ChainHook(c.base.hook.number))
+		k.Priority = new(nftables.ChainPriority(c.base.priority.value))
 		k.Policy = &policy
 	}
 	return k

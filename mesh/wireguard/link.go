@@ -90,8 +90,7 @@ func (d *Device) makeUserspace(ctx context.Context, config *Config, result *Resu
 
 func deleteLink(h *netlink.Handle, name string) error {
 	link, err := h.LinkByName(name)
-	var absent netlink.LinkNotFoundError
-	if errors.As(err, &absent) {
+	if _, ok := errors.AsType[netlink.LinkNotFoundError](err); ok {
 		return nil
 	}
 	if err != nil {

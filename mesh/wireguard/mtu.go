@@ -35,8 +35,7 @@ func pathMTU(h *netlink.Handle, peers []Peer, ours int) (int, error) {
 			}
 			if _, known := links[index]; !known {
 				link, err := h.LinkByIndex(index)
-				var gone netlink.LinkNotFoundError
-				if errors.As(err, &gone) {
+				if _, ok := errors.AsType[netlink.LinkNotFoundError](err); ok {
 					continue
 				}
 				if err != nil {

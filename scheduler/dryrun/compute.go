@@ -451,8 +451,7 @@ func (p *planner) readCluster(blob signing.Hash) error {
 // refuseIfInvalid reports whether err is not nil. If err is a desired.Problems, each problem is
 // added to the plan as a reason to refuse the named unit (a deployment or cluster.yaml).
 func (p *planner) refuseIfInvalid(unit string, err error) bool {
-	var problems desired.Problems
-	if errors.As(err, &problems) {
+	if problems, ok := errors.AsType[desired.Problems](err); ok {
 		p.refuseAll(unit, problems)
 		p.refused[unit] = problems.Error()
 	}

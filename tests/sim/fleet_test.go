@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -118,9 +119,7 @@ func newFleet(t *testing.T, more extras) *fleet {
 	commit := func(what string, files map[string]string) {
 		id := rig.Must[string](t)(repo.CommitFiles(ctx, files, rig.CommitOptions{Message: what, Key: alice}))
 		now := map[string]want{}
-		for name, w := range wants {
-			now[name] = w
-		}
+		maps.Copy(now, wants)
 		f.steps = append(f.steps, step{commit: id, what: what, home: home, availability: availability, rotated: rotated, wants: now})
 	}
 	commit("the anchor", map[string]string{"trust.yaml": trust, "keys/alice.pub": alice.Public, "cluster.yaml": "sync: {interval: 5s}\n"})

@@ -28,14 +28,14 @@ func TestEveryFieldIsClassified(t *testing.T) {
 			for typ.Kind() != reflect.Struct {
 				typ = typ.Elem()
 			}
-			for i := range typ.NumField() {
-				name := prefix + typ.Field(i).Name
+			for field := range typ.Fields() {
+				name := prefix + field.Name
 				delete(left, name)
 				if table[name] == unclassified {
 					t.Errorf("%s: classify the field %s in fields.go", request, name)
 				}
 				if table[name] == nested {
-					visit(name+".", typ.Field(i).Type)
+					visit(name+".", field.Type)
 				}
 			}
 		}

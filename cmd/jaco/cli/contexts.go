@@ -110,8 +110,7 @@ func (f *contextFile) parse(data []byte) error {
 		return errors.New("the file is empty")
 	}
 	err := json.Unmarshal(data, f)
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		before := data[:min(max(int(syntax.Offset)-1, 0), len(data))]
 		return fmt.Errorf("line %d is not valid JSON: %w", bytes.Count(before, []byte("\n"))+1, err)
 	}

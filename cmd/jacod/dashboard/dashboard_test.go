@@ -282,8 +282,8 @@ func poison(v reflect.Value, text string) {
 		}
 	case reflect.Struct:
 		if v.Type() != reflect.TypeFor[time.Time]() {
-			for i := range v.NumField() {
-				poison(v.Field(i), text)
+			for _, field := range v.Fields() {
+				poison(field, text)
 			}
 		}
 	case reflect.Slice:

@@ -35,7 +35,7 @@ func testLauncher(t *testing.T, script string) (l *Launcher, started func() []in
 			return nil
 		}
 		var all []int
-		for _, text := range strings.Fields(string(data)) {
+		for text := range strings.FieldsSeq(string(data)) {
 			pid, err := strconv.Atoi(text)
 			check(t, err)
 			all = append(all, pid)

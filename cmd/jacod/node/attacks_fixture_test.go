@@ -89,8 +89,7 @@ func (f *attackFixture) git(stdin string, args ...string) []byte {
 	cmd.Stdin = strings.NewReader(stdin)
 	out, err := cmd.Output()
 	if err != nil {
-		var exit *exec.ExitError
-		if errors.As(err, &exit) {
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			out = exit.Stderr
 		}
 		f.t.Fatalf("git %s: %v\n%s", strings.Join(args, " "), err, out)

@@ -73,7 +73,7 @@ func TestUnsignedTagsOnlyWarn(t *testing.T) {
 	if all := f.requests(); len(all) > 0 {
 		t.Errorf("the log has the requests %+v", all)
 	}
-	for _, name := range strings.Fields(f.git("tag")) { // the remedy in the warning
+	for name := range strings.FieldsSeq(f.git("tag")) { // the remedy in the warning
 		f.git("push", "--delete", "origin", name)
 	}
 	if got := warningsWith(f.sync(), "tag"); len(got) > 0 {

@@ -211,7 +211,7 @@ func TestRenameDoesNotRestoreAgain(t *testing.T) {
 
 func TestTwoRenamesInOneCommit(t *testing.T) {
 	f := newShopAndBlog(t, everyoneOwnsAll)
-	for _, name := range strings.Split("abcdefgh", "") { // so that two removals are no mass deletion
+	for name := range strings.SplitSeq("abcdefgh", "") { // so that two removals are no mass deletion
 		f.commit("alice", files{"deployments/" + name + "/compose.yaml": webCompose("web:1")})
 	}
 	f.push()

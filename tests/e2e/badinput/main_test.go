@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,9 +54,7 @@ func (n *node) config(t *testing.T, changes map[string]any) string {
 	settings := map[string]any{}
 	data := rig.Must[[]byte](t)(os.ReadFile(n.daemon.ConfigFile))
 	check(t, yaml.Unmarshal(data, &settings))
-	for key, value := range changes {
-		settings[key] = value
-	}
+	maps.Copy(settings, changes)
 	path := filepath.Join(t.TempDir(), "jacod.yaml")
 	check(t, os.WriteFile(path, rig.Must[[]byte](t)(yaml.Marshal(settings)), 0o600))
 	return path

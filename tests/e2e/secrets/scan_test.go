@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -101,9 +102,7 @@ func nowhere(t *testing.T, c *stage.Cluster, files, variables map[string]string)
 	t.Helper()
 	all := map[string]string{}
 	for _, secrets := range []map[string]string{files, variables} {
-		for name, secret := range secrets {
-			all[name] = secret
-		}
+		maps.Copy(all, secrets)
 	}
 	for i, m := range c.Members() {
 		said := t.TempDir()

@@ -165,7 +165,7 @@ func removeBob(tr *trial) {
 	tr.checkLogin(shopProduction, secondPassword)
 	tr.checkLogin(shopStaging, oldStagingPassword)
 	tr.checkReaders(secretFile("coral", "api_key"), "preview-2", tr.alice, tr.carol, tr.dave)
-	for _, file := range strings.Fields(tr.onOrigin("ls-tree -r --name-only main | grep 'sops.txt$'")) {
+	for file := range strings.FieldsSeq(tr.onOrigin("ls-tree -r --name-only main | grep 'sops.txt$'")) {
 		tr.checkReaders(file, "", tr.bob)
 	}
 	if out, err := tr.bob.runUncounted("jaco status"); err == nil {

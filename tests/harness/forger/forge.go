@@ -315,8 +315,7 @@ func git(ctx context.Context, repo string, input []byte, args ...string) ([]byte
 	cmd.Stdin = bytes.NewReader(input)
 	out, err := cmd.Output()
 	if err != nil {
-		var exit *exec.ExitError
-		if errors.As(err, &exit) {
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			err = fmt.Errorf("%w: %s", err, exit.Stderr)
 		}
 		return nil, fmt.Errorf("git %s: %w", strings.Join(args, " "), err)

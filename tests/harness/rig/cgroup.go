@@ -147,7 +147,7 @@ func (g *group) pids() ([]int, error) {
 			return err
 		}
 		data, _ := os.ReadFile(path) // fails if the group has just been removed
-		for _, line := range strings.Fields(string(data)) {
+		for line := range strings.FieldsSeq(string(data)) {
 			if pid, err := strconv.Atoi(line); err == nil && pid > 0 && !zombie(pid) {
 				pids = append(pids, pid)
 			}

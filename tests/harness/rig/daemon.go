@@ -231,8 +231,7 @@ func ExitCode(err error) int {
 	if err == nil {
 		return 0
 	}
-	var cmd *CommandError
-	if errors.As(err, &cmd) {
+	if cmd, ok := errors.AsType[*CommandError](err); ok {
 		return cmd.Code
 	}
 	return -1

@@ -62,7 +62,7 @@ func (m Member) Token(flags ...string) string {
 // tokenIn extracts the token, which is the longest word, from the output of "jaco bootstrap token".
 func tokenIn(out string) string {
 	token := ""
-	for _, word := range strings.Fields(out) {
+	for word := range strings.FieldsSeq(out) {
 		if len(word) > len(token) {
 			token = word
 		}

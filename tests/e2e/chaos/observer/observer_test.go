@@ -18,7 +18,7 @@ func TestImportsNoProductPackage(t *testing.T) {
 	if err != nil || !strings.Contains(string(out), module) {
 		t.Fatalf("go list: %v\n%s", err, out)
 	}
-	for _, path := range strings.Fields(string(out)) {
+	for path := range strings.FieldsSeq(string(out)) {
 		if strings.HasPrefix(path, module) && !strings.HasPrefix(path, module+"tests/") {
 			t.Errorf("the observer depends on %s", path)
 		}

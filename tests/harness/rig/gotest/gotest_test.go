@@ -88,8 +88,7 @@ func TestSkip(t *testing.T) {
 			reasons[ev.Test] = SkipReason(output[ev.Test])
 		}
 	})
-	var exit *exec.ExitError
-	if !errors.As(err, &exit) {
+	if _, ok := errors.AsType[*exec.ExitError](err); !ok {
 		t.Fatalf("error %v, want an exit status\n%s", err, out.String())
 	}
 	if want := (Counts{Passed: 1, Failed: 1, Skipped: 2}); counts != want {
