@@ -22,8 +22,8 @@ func (k *kernel) announce(bridge *netlink.LinkAttrs, address netip.Addr) error {
 
 // repeatARPRequests repeats the node's unanswered ARP requests for the used addresses of a bridge.
 //
-// The kernel sends its last request a second before it gives up. Without another request, a
-// connection to a container that came up in that second would fail with "no route to host".
+// The kernel sends its last request a second before the resolution times out. Without another
+// request, a connection to a container that started in that second would fail with "no route to host".
 func (k *kernel) repeatARPRequests(bridge *netlink.LinkAttrs, gateway netip.Addr, used []netip.Addr) error {
 	unresolved, err := k.unresolvedOn(bridge.Index)
 	if err != nil {
