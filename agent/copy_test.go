@@ -289,3 +289,30 @@ func TestServeVolume(t *testing.T) {
 		w.expectSingleWriter()
 	})
 }
+
+// TestFinalPassWaitsForACancelledStart stops a replica while the engine is starting its container. The engine
+// completes that start although the agent has cancelled the request, so the container can still write.
+func TestFinalPassWaitsForACancelledStart(t *testing.T) {
+	withCopies(t, "node-2", func(w *world) {
+		w.engine.set("the engine is slow", func() {
+			w.engine.startDelay = 4 * time.Second
+			w.engine.faults["remove"] = []error{engine.ErrConflict, engine.ErrConflict} // as for a container that starts
+		})
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(time.Second)
+		w.expectContainers("a")
+
+		away := copying(cluster.CopyLast, 7)
+		away.Node, away.Source = "node-2", "node-1"
+		w.record(away)
+		w.state.stop("a")
+		err := w.agent.ServeVolume(w.t.Context(), "node-2", movedVolume, 7, true, func(string) error {
+			w.expectContainers()
+			return nil
+		})
+		if err != nil {
+			t.Errorf("final pass: %v", err)
+		}
+		w.advance(time.Minute)
+	})
+}

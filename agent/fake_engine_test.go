@@ -36,6 +36,7 @@ type fakeEngine struct {
 	logPace     time.Duration               // the delay between two log lines
 	logsCut     bool                        // a log stream ends when its container is removed
 	logsDamaged bool                        // a log stream ends with ErrLogDamaged
+	startDelay  time.Duration               // the extra time until a started container runs
 	serial      int
 	address     int
 	down        bool
@@ -346,7 +347,10 @@ func (f *fakeEngine) createLocked(spec engine.ContainerSpec) (string, error) {
 }
 
 func (h *fakeHandle) Start(ctx context.Context, id string) error {
-	return serveErr(ctx, h, "start", id, fakeStart, func() error { return h.startLocked(id) })
+	h.mu.Lock()
+	takes := fakeStart + h.startDelay
+	h.mu.Unlock()
+	return serveErr(ctx, h, "start", id, takes, func() error { return h.startLocked(id) })
 }
 
 func (f *fakeEngine) startLocked(id string) error {

@@ -46,14 +46,11 @@ func (s *copySource) serve(ctx context.Context, node, engineName string, generat
 		return fmt.Errorf("container %s, which JACO did not create, can write to volume %s: stop and remove it (docker rm -f %s)", writer, engineName, writer)
 	}
 	if last {
-		unlock, err := s.locks.lock(ctx, []string{engineName})
+		unlock, err := s.lockWithoutWriters(ctx, node, engineName, generation)
 		if err != nil {
 			return err
 		}
 		defer unlock()
-		if err := s.awaitWriters(ctx, node, engineName, generation); err != nil {
-			return err
-		}
 	}
 	path, err := s.Data.VolumePath(ctx, engineName)
 	if err != nil {
@@ -114,25 +111,35 @@ func (s *copySource) authorizeCopy(node, engineName string, generation uint64, l
 	return fmt.Errorf("refusing to send volume %s to node %s: %w", engineName, node, ErrMoveNotAccepted)
 }
 
-// awaitWriters waits until no container can write to a volume. The caller holds the volume's lock,
-// so the agent starts no new writer.
-func (s *copySource) awaitWriters(ctx context.Context, node, engineName string, generation uint64) error {
+// lockWithoutWriters waits until no container can write to a volume. It returns with the volume's
+// lock, so the agent starts no new writer.
+//
+// It releases the lock while it waits. A start that needs the lock then finds that the volume is
+// being moved, and removes its container.
+func (s *copySource) lockWithoutWriters(ctx context.Context, node, engineName string, generation uint64) (unlock func(), err error) {
 	ticker := time.NewTicker(writerPollInterval)
 	defer ticker.Stop()
 	for end := time.Now().Add(writerExitTimeout); ; {
-		if err := s.authorizeCopy(node, engineName, generation, true); err != nil {
-			return err
+		if unlock, err = s.locks.lock(ctx, []string{engineName}); err != nil {
+			return nil, err
 		}
-		writer, _, err := s.writerOf(ctx, engineName)
-		if err != nil || writer == "" {
-			return err
+		var writer string
+		if err = s.authorizeCopy(node, engineName, generation, true); err == nil {
+			writer, err = s.anyWriterOf(ctx, engineName)
+		}
+		if err == nil && writer == "" {
+			return unlock, nil
+		}
+		unlock()
+		if err != nil {
+			return nil, err
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("container %s can still write to volume %s: stop it (docker stop %s)", writer, engineName, writer)
+			return nil, fmt.Errorf("container %s can still write to volume %s: stop it (docker stop %s)", writer, engineName, writer)
 		}
 		select {
 		case <-ctx.Done():
-			return ctx.Err()
+			return nil, ctx.Err()
 		case <-ticker.C:
 		}
 	}
