@@ -205,6 +205,12 @@ func (e *Engine) Kill(ctx context.Context) error { return e.dockerd.Stop(ctx, sy
 // connections, but no request gets a response. Containers keep running.
 func (e *Engine) Pause(context.Context) error { return e.dockerd.Signal(syscall.SIGSTOP) }
 
+// PauseContainerd suspends containerd until the returned function is called. Meanwhile the engine creates and lists
+// containers, but a start does not complete.
+func (e *Engine) PauseContainerd() (resume func() error, err error) {
+	return func() error { return e.ctrd.Signal(syscall.SIGCONT) }, e.ctrd.Signal(syscall.SIGSTOP)
+}
+
 // Resume continues a paused dockerd.
 func (e *Engine) Resume(context.Context) error { return e.dockerd.Signal(syscall.SIGCONT) }
 
