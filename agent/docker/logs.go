@@ -29,7 +29,42 @@ func (e *Engine) Logs(ctx context.Context, idOrName string, o engine.LogOptions,
 			return err
 		}
 	}
-	return read(o, line)
+	if o.Follow {
+		return read(o, line)
+	}
+	return readToEnd(o, read, line)
+}
+
+// logReader is readLog for one container.
+type logReader func(engine.LogOptions, func(engine.LogLine) error) error
+
+// readToEnd reads a log, and returns engine.ErrLogDamaged if the stream ends before the record that was the newest
+// at the start. The engine can end the stream at a damaged record without an error.
+func readToEnd(o engine.LogOptions, read logReader, line func(engine.LogLine) error) error {
+	newest, _ := newestRecord(o.Since, read) // after an error, the next read reports it
+	var last time.Time
+	err := read(o, func(l engine.LogLine) error {
+		if l.Time.After(last) {
+			last = l.Time
+		}
+		return line(l)
+	})
+	if err != nil || !last.Before(newest) {
+		return err
+	}
+	if _, err := newestRecord(o.Since, read); err != nil { // the removal of a container can also end the stream
+		return err
+	}
+	return fmt.Errorf("%w, so newer lines are missing here; a small --tail may show them", engine.ErrLogDamaged)
+}
+
+// newestRecord returns the time of a log's last record, or the zero time if the log has no record since the given time.
+func newestRecord(since time.Time, read logReader) (newest time.Time, err error) {
+	err = read(engine.LogOptions{Since: since, Tail: 1}, func(l engine.LogLine) error {
+		newest = l.Time
+		return nil
+	})
+	return newest, err
 }
 
 // readLog requests a log from the engine once. The engine applies o.Tail to records.
@@ -69,7 +104,7 @@ const tailMargin = 1000
 // widenTail returns the options with which the engine sends the last o.Tail lines in full. It reads
 // ever longer tails until one has an extra line, because the first line of a tail may be
 // incomplete.
-func widenTail(o engine.LogOptions, read func(engine.LogOptions, func(engine.LogLine) error) error) (engine.LogOptions, error) {
+func widenTail(o engine.LogOptions, read logReader) (engine.LogOptions, error) {
 	for tail := o.Tail + 1; ; tail *= 4 {
 		var times []time.Time
 		records := 0

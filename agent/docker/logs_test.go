@@ -1,9 +1,11 @@
 package docker
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/client"
 
@@ -43,5 +45,41 @@ func TestLiveLogOutlivesContainer(t *testing.T) {
 				t.Errorf("%d of %d lines came, error %v", read, lines, err)
 			}
 		})
+	}
+}
+
+func TestLogThatEndsEarlyIsDamaged(t *testing.T) {
+	for name, test := range map[string]struct {
+		readable  int  // the records before the end of the stream, of three
+		isRemoved bool // the container is gone after the stream has ended
+		want      error
+	}{
+		"whole":   {readable: 3},
+		"damaged": {readable: 1, want: engine.ErrLogDamaged},
+		"removed": {readable: 1, isRemoved: true, want: engine.ErrNotFound},
+	} {
+		records := []engine.LogLine{{Time: time.Unix(1, 0)}, {Time: time.Unix(3, 0)}, {Time: time.Unix(2, 0)}}
+		isGone := false
+		read := func(o engine.LogOptions, line func(engine.LogLine) error) (err error) {
+			switch {
+			case isGone:
+				return engine.ErrNotFound
+			case o.Tail == 1:
+				return line(records[2])
+			}
+			for _, record := range records[:test.readable] {
+				err = errors.Join(err, line(record))
+			}
+			isGone = test.isRemoved
+			return err
+		}
+		lines := 0
+		err := readToEnd(engine.LogOptions{}, read, func(engine.LogLine) error {
+			lines++
+			return nil
+		})
+		if !errors.Is(err, test.want) || lines != test.readable {
+			t.Errorf("%s: got %d lines and the error %v, want %d and %v", name, lines, err, test.readable, test.want)
+		}
 	}
 }

@@ -59,9 +59,12 @@ func TestDatabaseOnAFullDisk(t *testing.T) {
 	n.awaitWrites(t)
 	checkAllRows(t, n.client)
 
-	n.replaceDamagedLog(t)
-	n.awaitWrites(t)
-	checkAllRows(t, n.client)
+	for _, keepsLogging := range []bool{false, true} {
+		n.damageLog(t, keepsLogging)
+		n.replaceDamagedLog(t)
+		n.awaitWrites(t)
+		checkAllRows(t, n.client)
+	}
 }
 
 // awaitWrites waits until the database is healthy, and acknowledges a new row.
@@ -128,12 +131,24 @@ func largestFile(t *testing.T, listing string) (largest string) {
 	return largest
 }
 
-// replaceDamagedLog cuts off the last record of the database's log, as a full disk does if it fills up within a
-// record. It then runs the command that "jaco status logs" prints.
-func (n *fullDiskNight) replaceDamagedLog(t *testing.T) {
+// damageLog appends a part of a record to the database's log, as Docker does if the disk fills up within a record. If
+// the database keeps logging, Docker no longer reports an error, but ends the log at that record.
+func (n *fullDiskNight) damageLog(t *testing.T, keepsLogging bool) {
 	_, id := n.RunningContainer("shop", "db")
+	n.shell.Run(`printf '{"log":"no spa' >>$(docker inspect --format '{{.LogPath}}' ` + id + ")")
+	if !keepsLogging {
+		return
+	}
+	rig.Eventually(t, settleTime, "a line after the damage", func(context.Context) (bool, string) {
+		n.SQL("shop", "DO $$ BEGIN RAISE LOG 'after the damage'; END $$")
+		out := n.shell.Run("jaco status logs shop/db --tail 1")
+		return strings.Contains(out, "after the damage"), out
+	}, n)
+}
+
+// replaceDamagedLog runs the command that "jaco status logs" prints for a damaged log.
+func (n *fullDiskNight) replaceDamagedLog(t *testing.T) {
 	replica := stage.FindService(n.Any().Status(), "shop", "db").Replicas[0].ID
-	n.shell.Run("truncate -s -10 $(docker inspect --format '{{.LogPath}}' " + id + ")")
 	out := n.shell.Run("jaco status logs shop/db")
 	remedy := regexp.MustCompile(`log file may be damaged.*with a new log, run: (.*)`).FindStringSubmatch(out)
 	if remedy == nil {
