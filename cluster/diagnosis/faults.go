@@ -65,10 +65,11 @@ func addReplicaFault(d *status.Deployment, service string, health DeploymentHeal
 	}
 }
 
-// adviseFreeingDisk replaces the step of each outage and each failing service with the step for a full disk. An outage
-// after a release keeps its rollback. The node has a full disk and a replica of the deployment, or is "".
+// adviseFreeingDisk adds the advice to free a disk to each outage and each failing service, and replaces their step
+// with the step for a full disk. An outage after a release keeps its rollback as the step after that advice. The node
+// has a full disk and a replica of the deployment, or is "".
 //
-// The step also comes first in the deployment's last problem, which describes those faults in the status.
+// The step for the disk also comes first in the deployment's last problem, which describes those faults in the status.
 func adviseFreeingDisk(d *status.Deployment, node string) {
 	if node == "" {
 		return
@@ -78,10 +79,13 @@ func adviseFreeingDisk(d *status.Deployment, node string) {
 	for i := range d.Faults {
 		fault := &d.Faults[i]
 		mayBeCausedByDisk := fault.Kind == status.FaultOutage || fault.Kind == status.FaultReplicas
-		if mayBeCausedByDisk && fault.Release == "" {
-			fault.Reason += "\n" + advice
+		if !mayBeCausedByDisk {
+			continue
+		}
+		isAdvised = true
+		fault.Reason += "\n" + advice
+		if fault.Release == "" {
 			fault.Step = status.FullDiskStep()
-			isAdvised = true
 		}
 	}
 	if isAdvised && len(d.Problems) > 0 {
