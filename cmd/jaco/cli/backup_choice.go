@@ -48,6 +48,9 @@ func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 	if wanted.At.IsZero() && i > 0 {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("This skips the newer backup of %s (verification: %s).", terminal.TimeText(&listed[0].At), listed[0].Verification.Describe()))
 	}
+	if c.OtherCopy {
+		c.Warnings = append(c.Warnings, otherCopyWarning(listed))
+	}
 	if b.MissingAfter != nil && c.At.After(*b.MissingAfter) {
 		c.Warnings = append(c.Warnings, "Warning: URLs went missing after "+terminal.TimeText(b.MissingAfter)+
 			", so this backup may not have their data.")
@@ -67,6 +70,18 @@ func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 		c.Values = append(c.Values, line.Setting())
 	}
 	return c, nil
+}
+
+// otherCopyWarning returns the warning for a backup that is not of the live copy. It names the newest good backup of
+// the live copy, if there is one.
+func otherCopyWarning(entries []status.BackupEntry) string {
+	warning := "Warning: this backup is of another copy than the one in use, so earlier writes may be missing too."
+	for _, e := range entries {
+		if !e.OtherCopy && !e.Verification.Doubtful() {
+			return warning + " For the newest backup of the current data, pass --backup " + e.At.UTC().Format(SecondFormat)
+		}
+	}
+	return warning
 }
 
 // LastBackupBeforeLoss returns the time of the last good backup from before a warning about missing URLs. It reports

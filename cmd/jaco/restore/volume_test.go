@@ -198,6 +198,7 @@ func TestRestoreVolumeChoice(t *testing.T) {
 		{change: func(b *status.Backup) { b.Entries = b.Entries[:1] }, want: "no backup has passed verification"},
 		{change: func(b *status.Backup) { b.Volume = "files" }, want: "has backups: shop/files"},
 		{change: func(b *status.Backup) { b.Node = "n3" }, want: "lost unless node n3 returns"},
+		{change: func(b *status.Backup) { b.Entries[1].OtherCopy = true }, want: "current data, pass --backup 2026-11-23T11:00:00"},
 		{change: missingAfter(noon), want: "choose a backup of shop/data: URLs went missing after"},
 		{change: missingAfter(noon), flags: backupFlags{time: "2026-11-23T12:00:02"}, want: "may not have their data"},
 		{change: missingAfter(noon.Add(time.Minute)), want: "backup of 2026-11-23 12:00:02"},

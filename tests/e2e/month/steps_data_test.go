@@ -183,7 +183,7 @@ func runTableRecipe(m *month, table, backupFlag string) {
 }
 
 // undoRestoreOfImportedVolume restores the shop's imported volume, and returns to its data as printed. The backup
-// must stay available for another restore.
+// must stay available for another restore, which must tell it from the newer backup of the abandoned copy.
 func undoRestoreOfImportedVolume(m *month) {
 	m.alice.Run("git pull -q --ff-only")
 	before := m.Head()
@@ -198,6 +198,7 @@ func undoRestoreOfImportedVolume(m *month) {
 		printed := m.mustPrint(restore, "(?s)later, set `name: (.*?)` and `x-jaco-restore: (.*?)`.*Wrote (\\S+\\.yaml)")
 		m.shop.pushApproved("Restore the receipts")
 		m.shop.waitForRollout()
+		m.bob.Run("yes | jaco audit review shop@prod --backup --sign")
 		file := m.openYAML(printed[3])
 		file.set("volumes.receipts.name", printed[1])
 		file.set("volumes.receipts.x-jaco-restore", printed[2])
@@ -205,7 +206,11 @@ func undoRestoreOfImportedVolume(m *month) {
 		m.shop.waitForRollout()
 	})
 	checkOrders(m)
-	m.mustPrint(restore, `(?m)^Wrote deployments/`)
+	backupFlag := m.mustPrint(restore, `backup is of another copy .* pass (--backup \S+)`)[1]
+	m.alice.Run("git restore deployments")
+	if out := m.alice.Run(restore + " " + backupFlag); strings.Contains(out, "another copy") {
+		m.t.Errorf("the advised backup is of another copy too:\n%s", out)
+	}
 	m.mustPrint("jaco status plan", `will be restored into .* from the backup of`)
 
 	m.alice.Run("git restore --source " + before + " deployments/shop")
