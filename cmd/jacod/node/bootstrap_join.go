@@ -124,7 +124,7 @@ func (d *Node) checkJoin(ctx context.Context, client *rpc.JoinClient, request *r
 	if err != nil {
 		return nil, address, nil, err
 	}
-	defer port.Close()
+	defer releasePort(port) // the join opens it again
 	greeting := rpc.Greet(port)
 	if hello, err = client.Hello(ctx, request.Token); err != nil {
 		return nil, address, nil, err

@@ -102,3 +102,18 @@ func (d *Node) listen(setting, address string) func(context.Context) (net.Listen
 		return listener, nil
 	}
 }
+
+// releasePort closes a port so that it can be opened again at once. Close is not enough for that: a child process
+// that has not called exec yet holds a copy of the socket, which would keep listening.
+func releasePort(port net.Listener) {
+	defer port.Close()
+	socket, ok := port.(syscall.Conn)
+	if !ok {
+		return
+	}
+	if raw, err := socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			_ = syscall.Shutdown(int(fd), syscall.SHUT_RD) // after an error, only a child can keep the port
+		})
+	}
+}

@@ -96,6 +96,13 @@ func (n *testNode) admit(t *testing.T, name string) *testNode {
 	t.Helper()
 	joined := newTestNode(t)
 	joined.config.Name = name
+	return n.admitNode(t, joined)
+}
+
+// admitNode starts a node, and joins it to the cluster of n.
+func (n *testNode) admitNode(t *testing.T, joined *testNode) *testNode {
+	t.Helper()
+	name := joined.config.Name
 	joined.start(t)
 	var token *rpc.IssuedToken
 	n.eventually(t, "a join token", func() bool {
