@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -97,22 +96,6 @@ func (n *testNode) admit(t *testing.T, name string) *testNode {
 	joined := newTestNode(t)
 	joined.config.Name = name
 	return n.admitNode(t, joined)
-}
-
-// admitNode starts a node, and joins it to the cluster of n.
-func (n *testNode) admitNode(t *testing.T, joined *testNode) *testNode {
-	t.Helper()
-	name := joined.config.Name
-	joined.start(t)
-	var token *rpc.IssuedToken
-	n.eventually(t, "a join token", func() bool {
-		var err error
-		token, err = n.client.IssueNamedToken(t.Context(), rpc.TokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, Name: "for-" + name})
-		return err == nil
-	})
-	_, err := joined.client.JoinCluster(t.Context(), &rpc.JoinClusterRequest{Server: n.config.Listen, Token: token.Token})
-	check(t, err)
-	return joined
 }
 
 // TestHistoryWithALostSegment backs up, restores and extends a cluster that has no intact copy

@@ -38,6 +38,22 @@ func startTokenCluster(t *testing.T) (voter, worker *testNode) {
 	return voter, worker
 }
 
+// admitNode starts a node, and joins it to the cluster of n.
+func (n *testNode) admitNode(t *testing.T, joined *testNode) *testNode {
+	t.Helper()
+	name := joined.config.Name
+	joined.start(t)
+	var token *rpc.IssuedToken
+	n.eventually(t, "a join token", func() bool {
+		var err error
+		token, err = n.client.IssueNamedToken(t.Context(), rpc.TokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, Name: "for-" + name})
+		return err == nil
+	})
+	_, err := joined.client.JoinCluster(t.Context(), &rpc.JoinClusterRequest{Server: n.config.Listen, Token: token.Token})
+	check(t, err)
+	return joined
+}
+
 func (n *testNode) issueReadToken(t *testing.T, name string) *rpc.IssuedToken {
 	t.Helper()
 	issued, err := n.client.IssueNamedToken(t.Context(), rpc.TokenRequest{Kind: cluster.TokenRead, TTL: time.Hour, Name: name})
