@@ -30,7 +30,7 @@ type Volume struct {
 	State     VolumeState
 	Since     time.Time // when State last changed
 	CreatedAt time.Time // when the record was created
-	UsedAt    time.Time // when a replica was last assigned to it or stopped using it; zero if not since the record was created
+	UsedAt    time.Time // when a replica last began or stopped using it; zero if none has since CreatedAt
 	Size      int64     // bytes at the last measurement; 0 before the first
 	// HasData is true if a replica has run on the volume, or the volume was found on its node.
 	// Otherwise the volume is empty.

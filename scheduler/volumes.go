@@ -299,7 +299,9 @@ func (vs *volumeSet) peerGeneration(dockerName string) uint64 {
 // leave records that a replica is about to stop using its volumes.
 func (vs *volumeSet) leave(s *service, r *cluster.Replica) {
 	for _, d := range vs.copiesUsedBy(s, r) {
-		d.UsedAt, d.serving, d.changed = vs.in.Now, false, true
+		d.UsedAt = vs.in.Now
+		d.serving = false
+		d.changed = true
 	}
 }
 

@@ -38,8 +38,8 @@ func (e *Engine) Logs(ctx context.Context, idOrName string, o engine.LogOptions,
 // logReader is readLog for one container.
 type logReader func(engine.LogOptions, func(engine.LogLine) error) error
 
-// readToEnd reads a log, and returns engine.ErrLogDamaged if the stream ends before the record that was the newest
-// at the start. The engine can end the stream at a damaged record without an error.
+// readToEnd reads a log, and returns engine.ErrLogDamaged if the newest record was not delivered. This check is
+// needed because the engine can close the stream at a damaged record without an error.
 func readToEnd(o engine.LogOptions, read logReader, line func(engine.LogLine) error) error {
 	newest, _ := newestRecord(o.Since, read) // after an error, the next read reports it
 	var last time.Time

@@ -135,7 +135,8 @@ func (s *copySource) lockWithoutWriters(ctx context.Context, node, engineName st
 			return nil, err
 		}
 		if time.Now().After(end) {
-			return nil, fmt.Errorf("container %s can still write to volume %s: stop it (docker stop %s)", writer, engineName, writer)
+			return nil, fmt.Errorf("container %s can still write to volume %s: stop it (docker stop %s)",
+				writer, engineName, writer)
 		}
 		select {
 		case <-ctx.Done():

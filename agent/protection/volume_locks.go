@@ -72,7 +72,7 @@ func (n *node) anyWriterOf(ctx context.Context, engineName string) (name string,
 }
 
 // findWriter implements writerOf. A container that does not run counts only if it is a replica, and
-// has one of the statuses in mayStart.
+// mayStart contains its status.
 func (n *node) findWriter(ctx context.Context, engineName string, mayStart ...engine.Status) (name string, ours bool, err error) {
 	all, err := engine.Call(ctx, n.cfg.CallTimeout, n.Engine.ListAll)
 	if err != nil {

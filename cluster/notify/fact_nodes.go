@@ -75,7 +75,10 @@ func previousCopy(volumes []status.Volume, live *status.Volume) (previous *statu
 		v := &volumes[i]
 		isSameVolume := v.Deployment == live.Deployment && v.Name == live.Name
 		wasUsed := !v.Live && v.UsedAt != nil
-		if isSameVolume && wasUsed && (previous == nil || v.UsedAt.After(*previous.UsedAt)) {
+		if !isSameVolume || !wasUsed {
+			continue
+		}
+		if previous == nil || v.UsedAt.After(*previous.UsedAt) {
 			previous = v
 		}
 	}

@@ -90,8 +90,8 @@ type BackupEntry struct {
 	FormerName   string               `json:"former_name,omitempty"`
 	// NeedsFormerName is true if x-jaco-restore must have FormerName in its field `volume` to select the backup.
 	NeedsFormerName bool `json:"needs_former_name,omitempty"`
-	// OtherCopy is true if the backup is of another copy than the live copy, such as that of an undone restore. The
-	// backup may then not have writes that the live copy received earlier.
+	// OtherCopy is true if the backup was not made from the live copy, for example after an undone restore.
+	// Writes from before the backup's time may then be missing from it.
 	OtherCopy bool `json:"other_copy,omitempty"`
 	// Target is set if the backup is in the volume's previous target.
 	Target string `json:"target,omitempty"`

@@ -152,8 +152,8 @@ func TestVacantAddresses(t *testing.T) {
 }
 
 // TestAddressRequestedBeforeStart connects to an address while its container starts, so that the node's ARP
-// request gets no answer. Clients must reach the started container without another ARP request of the kernel,
-// which sends none in the last second before it gives up.
+// request gets no reply. Clients must reach the started container even if the kernel does not repeat that request.
+// The kernel sends no request in the last second before the resolution times out.
 func TestAddressRequestedBeforeStart(t *testing.T) {
 	const address = "10.64.0.29"
 	w := newWorld(t)

@@ -68,8 +68,10 @@ func (k *kernel) sendARPRequest(bridge *netlink.LinkAttrs, sender, target netip.
 		Ifindex:  bridge.Index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
 	}
 	err := unix.Sendto(k.packets, packet, unix.MSG_DONTWAIT, to)
-	if err == nil || errors.Is(err, unix.ENETDOWN) || errors.Is(err, unix.ENXIO) || errors.Is(err, unix.ENOBUFS) {
-		return nil // these errors mean that the bridge is down, gone or empty
+	// These errors mean that the bridge is down, deleted or empty.
+	hasNoReceivers := errors.Is(err, unix.ENETDOWN) || errors.Is(err, unix.ENXIO) || errors.Is(err, unix.ENOBUFS)
+	if err == nil || hasNoReceivers {
+		return nil
 	}
 	return fmt.Errorf("send an ARP request for %s on bridge %s: %w", target, bridge.Name, err)
 }
@@ -77,5 +79,8 @@ func (k *kernel) sendARPRequest(bridge *netlink.LinkAttrs, sender, target netip.
 // enableProxyARP makes a bridge answer ARP requests, without delay, for the addresses that the node
 // routes to another interface.
 func enableProxyARP(bridge string) error {
-	return errors.Join(writeSysctl("ipv4/neigh", bridge, "proxy_delay", "0"), writeSysctl("ipv4/conf", bridge, "proxy_arp", "1"))
+	return errors.Join(
+		writeSysctl("ipv4/neigh", bridge, "proxy_delay", "0"),
+		writeSysctl("ipv4/conf", bridge, "proxy_arp", "1"),
+	)
 }

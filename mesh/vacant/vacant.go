@@ -13,7 +13,7 @@
 //     container takes the address, the node forwards the packets of those clients until they
 //     resolve the address again.
 //   - A packet can reach an address that is neither vacant nor in use yet. The node's ARP request
-//     then gets no answer, so the package repeats it as soon as a container has the address.
+//     then gets no reply, so the package repeats the request once a container has the address.
 //
 // The package operates in the network namespace of the thread that calls Run.
 package vacant

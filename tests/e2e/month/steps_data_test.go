@@ -183,7 +183,7 @@ func runTableRecipe(m *month, table, backupFlag string) {
 }
 
 // undoRestoreOfImportedVolume restores the shop's imported volume, and returns to its data as printed. The backup
-// must stay available for another restore, which must tell it from the newer backup of the abandoned copy.
+// must stay available for another restore, which must warn about the newer backup of the abandoned copy.
 func undoRestoreOfImportedVolume(m *month) {
 	m.alice.Run("git pull -q --ff-only")
 	before := m.Head()
