@@ -60,15 +60,28 @@ func (f *fakeImages) RemoveImage(_ context.Context, name string) error {
 
 func (f *fakeImages) Disk(ctx context.Context) (engine.Disk, error) {
 	f.engine.mu.Lock()
-	disk, hangs := engine.Disk{Path: "/var/lib/docker", Used: f.disk, Fault: f.fault}, f.engine.stuck["info "]
-	if f.disk == 1 {
-		disk.Fault = engine.DiskFull
-	}
+	hangs := f.engine.stuck["info "]
+	fault := f.fault
 	f.engine.mu.Unlock()
 	if hangs {
 		<-ctx.Done()
+		return engine.Disk{}, ctx.Err()
 	}
-	return disk, ctx.Err()
+	disk, err := f.DiskUsage()
+	if fault != "" {
+		disk.Fault = fault
+	}
+	return disk, err
+}
+
+func (f *fakeImages) DiskUsage() (engine.Disk, error) {
+	f.engine.mu.Lock()
+	defer f.engine.mu.Unlock()
+	disk := engine.Disk{Path: "/var/lib/docker", Used: f.disk}
+	if f.disk == 1 {
+		disk.Fault = engine.DiskFull
+	}
+	return disk, nil
 }
 
 // fakePulled implements PulledImages in memory, across agent restarts.
@@ -239,6 +252,25 @@ func TestCrashRevealsAFullDisk(t *testing.T) {
 		w.advance(10 * time.Second)
 		w.expect("a=Failed")
 	})
+}
+
+// TestFullDiskIsKnownBeforeAnAlarm fills the disk at several times between two polls, and no replica crashes.
+// Requests must fail for 15 seconds before an alarm is sent.
+func TestFullDiskIsKnownBeforeAnAlarm(t *testing.T) {
+	for _, usedBefore := range []float64{0.5, 0.95} {
+		for after := time.Second; after < time.Minute; after += 7 * time.Second {
+			inWorld(t, "", func(w *world) {
+				images := w.keepsImages()
+				w.engine.set("the disk has some space", func() { images.disk = usedBefore })
+				w.advance(2*time.Minute + after)
+				w.engine.set("the disk is full", func() { images.disk = 1 })
+				w.advance(12 * time.Second)
+				if state := w.lastNodeState(); !strings.Contains(state, "disk-full") {
+					t.Errorf("a disk at %.2f that fills up after %s: %s", usedBefore, after, state)
+				}
+			})
+		}
+	}
 }
 
 func TestFailedDiskTakesNoReplicas(t *testing.T) {

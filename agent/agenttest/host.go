@@ -55,6 +55,9 @@ func (Host) RemoveImage(context.Context, string) error { return nil }
 // Disk implements engine.Images.
 func (Host) Disk(context.Context) (engine.Disk, error) { return engine.Disk{Path: "/"}, nil }
 
+// DiskUsage implements engine.Images.
+func (Host) DiskUsage() (engine.Disk, error) { return engine.Disk{Path: "/"}, nil }
+
 // RemoteDigest implements engine.Digests.
 func (Host) RemoteDigest(context.Context, string, *engine.Account) (string, error) {
 	return "", errUnreachable

@@ -47,6 +47,7 @@ type Engine struct {
 	accountsMu      sync.Mutex                       // serializes readAccounts
 	ownExecs        ownExecs
 	disks           writeChecker
+	dataRoots       atomic.Pointer[[]string] // the directories to which the engine writes; nil until Disk finds them
 }
 
 var _ engine.Engine = (*Engine)(nil)

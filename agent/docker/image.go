@@ -2,10 +2,7 @@ package docker
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
-	"syscall"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
@@ -16,10 +13,6 @@ import (
 const (
 	// noTag is the tag that old engines list for an untagged image.
 	noTag = "<none>:<none>"
-	// snapshotterDriver is the driver type of an engine that stores its images in containerd.
-	// containerdRoot is containerd's default data directory.
-	snapshotterDriver = "io.containerd.snapshotter.v1"
-	containerdRoot    = "/var/lib/containerd"
 )
 
 var (
@@ -65,46 +58,4 @@ func (e *Engine) RemoveImage(ctx context.Context, nameOrID string) error {
 		return nil
 	}
 	return translate(err)
-}
-
-// Disk implements engine.Images.
-func (e *Engine) Disk(ctx context.Context) (engine.Disk, error) {
-	if !strings.HasPrefix(e.api().DaemonHost(), "unix:") {
-		return engine.Disk{}, fmt.Errorf("the disk of %s: %w", e.api().DaemonHost(), engine.ErrNotFound)
-	}
-	res, err := e.api().Info(ctx, client.InfoOptions{})
-	if err != nil {
-		return engine.Disk{}, translate(err)
-	}
-	roots := []string{res.Info.DockerRootDir}
-	if slices.ContainsFunc(res.Info.DriverStatus, func(s [2]string) bool { return s[1] == snapshotterDriver }) {
-		roots = append(roots, containerdRoot)
-	}
-	var fullest engine.Disk
-	for _, root := range roots {
-		if fault := e.disks.fault(ctx, root, createUnnamedFile); fault != "" {
-			return engine.Disk{Path: root, Fault: fault}, nil
-		}
-		if disk, err := diskOf(root); err == nil && (fullest.Path == "" || disk.Used > fullest.Used) {
-			fullest = disk
-		}
-	}
-	if fullest.Path == "" {
-		return fullest, fmt.Errorf("the engine's directory %s: %w", res.Info.DockerRootDir, engine.ErrNotFound)
-	}
-	return fullest, nil
-}
-
-// diskOf returns the usage of the file system at path. Like df, it excludes the space that is reserved
-// for root from the used fraction.
-func diskOf(path string) (engine.Disk, error) {
-	var stat syscall.Statfs_t
-	if err := syscall.Statfs(path, &stat); err != nil {
-		return engine.Disk{}, fmt.Errorf("check the disk of %s: %w", path, err)
-	}
-	disk := engine.Disk{Path: path}
-	if used := float64(stat.Blocks - stat.Bfree); used > 0 {
-		disk.Used = used / (used + float64(stat.Bavail))
-	}
-	return disk, nil
 }

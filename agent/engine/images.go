@@ -15,6 +15,9 @@ type Images interface {
 	// Disk returns the usage of the fullest disk that the engine writes to. It returns ErrNotFound
 	// if the engine's storage is not on this machine.
 	Disk(ctx context.Context) (Disk, error)
+	// DiskUsage is a cheap form of Disk, which only reads the counters of the file systems that Disk has found. It
+	// neither calls the engine nor tests a write.
+	DiskUsage() (Disk, error)
 }
 
 // TokenUsername is the Account.Username with which Docker marks the password as an identity token.
@@ -38,7 +41,7 @@ type StoredImage struct {
 type Disk struct {
 	Path string  // a directory on the file system
 	Used float64 // the used fraction, from 0 to 1
-	// Fault says why a small write to the disk failed, such as DiskFull or "is read-only". It is "" if the disk works.
+	// Fault is why a small write to the disk fails, such as DiskFull or "is read-only". It is "" if the disk works.
 	Fault string
 }
 

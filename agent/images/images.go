@@ -89,12 +89,13 @@ func New(deps Deps, cfg Config) *Manager {
 	return m
 }
 
-// Run resolves tags, saves the history and removes unused images until ctx ends.
+// Run resolves tags, saves the history, watches the disk and removes unused images until ctx ends.
 func (m *Manager) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.history.resolve(ctx) })
 	g.Go(func() error { return m.history.persist(ctx) })
 	g.Go(func() error { return m.collector.run(ctx) })
+	g.Go(func() error { return m.collector.disk.watchUsage(ctx) })
 	return g.Wait()
 }
 

@@ -68,6 +68,8 @@ func (r *registry) RemoveImage(_ context.Context, tag string) error {
 	return nil
 }
 
+func (*registry) DiskUsage() (engine.Disk, error) { return engine.Disk{}, nil }
+
 func (*registry) Disk(context.Context) (engine.Disk, error) { return engine.Disk{}, nil }
 
 type noPulled struct{}

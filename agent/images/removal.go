@@ -29,23 +29,6 @@ type PulledImages interface {
 	Save([]PulledImage) error
 }
 
-// Disk usage is polled every diskPollInterval, because the engine sends no event for it. The node
-// reports a full disk when the used fraction reaches diskFull, and keeps doing so until the
-// fraction falls below diskRecovered. A disk that accepts no writes is polled every
-// failedDiskPollInterval, because the node takes no new replicas meanwhile.
-const (
-	diskPollInterval       = time.Minute
-	failedDiskPollInterval = 10 * time.Second
-	diskFull               = 0.90
-	diskRecovered          = 0.85
-)
-
-// DiskPressure reports a full disk. An empty reason means that the disk is no longer full.
-type DiskPressure struct {
-	Reason    string
-	Exhausted bool // the disk accepts no writes; see engine.Disk
-}
-
 // collector garbage-collects the images that this agent pulled and that no accepted revision
 // needs. An image is removed after Config.KeepImages, or immediately while the disk is full. An
 // image is never removed if it existed before the pull, has other tags, or is used by a container.
@@ -55,15 +38,15 @@ type collector struct {
 	pulled chan struct{} // signalled after a new image is recorded
 	// history knows the images of earlier revisions whose tags have moved.
 	history *history
+	disk    *diskWatch
 
 	mu    sync.Mutex // guards the map known, and serializes calls to Pulled.Save
 	known map[string]PulledImage
-
-	pressure DiskPressure // the last state of the disk; used only by run
 }
 
 func newCollector(deps Deps, cfg Config, history *history) *collector {
 	k := &collector{Deps: deps, cfg: cfg, history: history, pulled: make(chan struct{}, 1), known: map[string]PulledImage{}}
+	k.disk = &diskWatch{Deps: deps, callTimeout: cfg.CallTimeout, changed: make(chan struct{}, 1)}
 	list, err := k.Pulled.Load()
 	if err != nil {
 		k.Log.Error("cannot load the list of pulled images; images pulled earlier will not be removed automatically", "error", err)
@@ -152,16 +135,13 @@ func (k *collector) run(ctx context.Context) error {
 	var due time.Time // when to collect next; zero means now
 	for {
 		views := k.Views.Changed()
-		if k.pollDisk(ctx) || !time.Now().Before(due) {
+		if k.disk.poll(ctx) || !time.Now().Before(due) {
 			var err error
 			if due, err = k.collect(ctx); err != nil && ctx.Err() == nil {
 				k.Log.Warn("cannot remove unused images; will retry", "error", err)
 			}
 		}
-		timer := time.NewTimer(diskPollInterval)
-		if k.pressure.Exhausted {
-			timer.Reset(failedDiskPollInterval)
-		}
+		timer := time.NewTimer(k.disk.pollInterval())
 		select {
 		case <-ctx.Done():
 		case <-views:
@@ -169,6 +149,7 @@ func (k *collector) run(ctx context.Context) error {
 		case <-k.pulled:
 			due = time.Time{}
 		case <-k.CheckDisk:
+		case <-k.disk.changed:
 		case <-timer.C:
 		}
 		timer.Stop()
@@ -176,40 +157,6 @@ func (k *collector) run(ctx context.Context) error {
 			return nil
 		}
 	}
-}
-
-// pollDisk reports whether the disk is full, and notifies the loop when its state changes. The poll also
-// reveals a hung engine on an idle node.
-func (k *collector) pollDisk(ctx context.Context) (full bool) {
-	disk, err := engine.Call(ctx, k.cfg.CallTimeout, k.Store.Disk)
-	if errors.Is(err, context.DeadlineExceeded) {
-		wait.Wake(k.CheckEngine)
-	}
-	limit := diskFull
-	if k.pressure.Reason != "" {
-		limit = diskRecovered
-	}
-	// The messages omit the actual usage, because every change of the text costs a raft log entry.
-	const advice = "free some space, but do not prune images, because a waiting replica may need one"
-	var now DiskPressure
-	switch {
-	case err != nil:
-		now = k.pressure
-	case disk.Fault == engine.DiskFull:
-		const full = "the disk that holds %s is full, so services may fail to write, " +
-			"and the node takes no new replicas: %s"
-		now = DiskPressure{Reason: fmt.Sprintf(full, disk.Path, advice), Exhausted: true}
-	case disk.Fault != "":
-		now = DiskPressure{Reason: fmt.Sprintf("the disk that holds %s %s, so the node takes no new replicas: check the disk with `dmesg`", disk.Path, disk.Fault),
-			Exhausted: true}
-	case disk.Used >= limit:
-		now.Reason = fmt.Sprintf("the disk that holds %s is more than %.0f%% full: %s", disk.Path, 100*diskFull, advice)
-	}
-	if now != k.pressure {
-		k.pressure = now
-		k.ReportPressure(now)
-	}
-	return disk.Fault == engine.DiskFull || now.Reason != "" && disk.Fault == ""
 }
 
 // collect removes the expired images, and returns when it should run next.
@@ -231,7 +178,7 @@ func (k *collector) collect(ctx context.Context) (next time.Time, err error) {
 		return time.Now(), err
 	}
 	keep := k.cfg.KeepImages
-	if k.pressure.Reason != "" {
+	if k.disk.pressure.Reason != "" {
 		keep = 0
 	}
 	k.mu.Lock()

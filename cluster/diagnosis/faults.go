@@ -86,7 +86,10 @@ func adviseFreeingDisk(d *status.Deployment, node string) {
 		fault.Reason += "\n" + advice
 		if fault.Release == "" {
 			fault.Step = status.FullDiskStep()
+			continue
 		}
+		fault.Reason += "\n" + status.FullDiskStep().String() +
+			"\nThe next step is needed only if requests still fail once the disk has free space."
 	}
 	if isAdvised && len(d.Problems) > 0 {
 		last := &d.Problems[len(d.Problems)-1]

@@ -430,6 +430,8 @@ func (c *client) Disk(ctx context.Context) (engine.Disk, error) {
 	return engine.Disk{}, c.call(ctx, 0, func() error { return engine.ErrNotFound })
 }
 
+func (*client) DiskUsage() (engine.Disk, error) { return engine.Disk{}, engine.ErrNotFound }
+
 // power turns the machine's power on or off. Containers do not restart automatically; the agent has
 // to start them.
 func (e *simEngine) power(on bool) {

@@ -46,7 +46,7 @@ func TestDatabaseOnAFullDisk(t *testing.T) {
 		Transport: stage.HTTP,
 		Images:    []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))},
 		Daemon: func(node *rig.Node, _ *rig.DaemonConfig) {
-			n.disk = rig.Must[*rig.EngineDisk](t)(node.Engine.MoveToLoopDisk(t.Context(), 1<<30))
+			n.disk = rig.Must[*rig.EngineDisk](t)(node.Engine.MoveToLoopDisk(t.Context(), 1<<30, 0))
 		},
 	})
 	n.chat = n.NewChat(t)

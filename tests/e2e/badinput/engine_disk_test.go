@@ -23,7 +23,7 @@ func TestFullEngineDisk(t *testing.T) {
 	var disk *rig.EngineDisk
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 2, Registry: true, Daemon: func(node *rig.Node, _ *rig.DaemonConfig) {
 		if node.Name == "n1" {
-			disk = rig.Must[*rig.EngineDisk](t)(node.Engine.MoveToLoopDisk(t.Context(), 256<<20))
+			disk = rig.Must[*rig.EngineDisk](t)(node.Engine.MoveToLoopDisk(t.Context(), 256<<20, 0))
 		}
 	}})
 	deploy := func(name string, web stage.Service, wantOnN1 int) {

@@ -78,7 +78,7 @@ func NewDaemon(node *Node, cfg DaemonConfig) (*Daemon, error) {
 		var err error
 		if cfg.DataOnLoop {
 			d.loop = loopDisk(d.disk)
-			err = d.loop.create(context.Background(), cfg.DataSize)
+			err = d.loop.create(context.Background(), cfg.DataSize, 0)
 		} else {
 			err = mountDisk(d.disk, cfg.DataSize)
 		}

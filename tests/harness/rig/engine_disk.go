@@ -15,9 +15,9 @@ import (
 // EngineDisk is an ext4 file system that holds an engine's images, containers and volumes.
 type EngineDisk struct{ loop loopDisk }
 
-// MoveToLoopDisk restarts the engine with its data on a new disk of the given size in bytes. Call it before
-// jacod or a container starts on the node. See LoopMissing.
-func (e *Engine) MoveToLoopDisk(ctx context.Context, size int64) (*EngineDisk, error) {
+// MoveToLoopDisk restarts the engine with its data on a new disk of the given size in bytes, of which rootPercent
+// is reserved for root. Call it before jacod or a container starts on the node. See LoopMissing.
+func (e *Engine) MoveToLoopDisk(ctx context.Context, size int64, rootPercent int) (*EngineDisk, error) {
 	if err := e.Stop(ctx); err != nil {
 		return nil, err
 	}
@@ -27,7 +27,7 @@ func (e *Engine) MoveToLoopDisk(ctx context.Context, size int64) (*EngineDisk, e
 		return nil, fmt.Errorf("move the engine's data: %w", err)
 	}
 	disk := &EngineDisk{loopDisk(root)}
-	if err := disk.loop.create(ctx, size); err != nil {
+	if err := disk.loop.create(ctx, size, rootPercent); err != nil {
 		return nil, err
 	}
 	if _, err := output(exec.CommandContext(ctx, "cp", "-a", root+".old/.", root)); err != nil {

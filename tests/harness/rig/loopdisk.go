@@ -45,9 +45,10 @@ func LoopMissing() error {
 
 func (l loopDisk) image() string { return string(l) + imageSuffix }
 
-// create formats and mounts a new disk of the given size in bytes.
-func (l loopDisk) create(ctx context.Context, size int64) error {
-	if _, err := output(exec.CommandContext(ctx, "mkfs.ext4", "-q", "-m0", "-b4096", l.image(), fmt.Sprintf("%dk", size>>10))); err != nil {
+// create formats and mounts a new disk of the given size in bytes, of which rootPercent is reserved for root.
+func (l loopDisk) create(ctx context.Context, size int64, rootPercent int) error {
+	args := []string{"-q", fmt.Sprintf("-m%d", rootPercent), "-b4096", l.image(), fmt.Sprintf("%dk", size>>10)}
+	if _, err := output(exec.CommandContext(ctx, "mkfs.ext4", args...)); err != nil {
 		return err
 	}
 	return l.mount(ctx)
