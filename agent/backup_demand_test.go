@@ -160,6 +160,45 @@ func TestBackupTagIsRetriedUntilItExpires(t *testing.T) {
 	})
 }
 
+// TestRepairRetriesBackupTag repairs the cause of a failed backup early in the longest delay.
+func TestRepairRetriesBackupTag(t *testing.T) {
+	for name, repair := range map[string]func(*world){
+		"a commit": func(w *world) {
+			view := *w.state.View()
+			view.Commit = rev2
+			w.state.accept(&view)
+		},
+		"a ready replica": func(w *world) {
+			other := replica("b", cluster.Healthy)
+			other.Node = "node-2"
+			w.state.assign(other)
+		},
+		"another backup": func(w *world) { w.pushTag("backup/shop/2", "alice") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDemands(t, commands, func(w *world) {
+				w.archive.breaks("main", errors.New("the target is full"))
+				w.pushTag("backup/shop/1", "alice")
+				w.advance(time.Hour)
+				for failed := w.backup().Ended; w.backup().Ended.Equal(failed); {
+					w.advance(time.Second)
+				}
+				w.archive.breaks("main", nil)
+				isServed := func(b fakeBackup) bool { return b.Reason == "backup/shop/1" }
+				w.advance(5 * time.Minute)
+				if slices.ContainsFunc(w.savedBackups(), isServed) {
+					t.Fatal("the backup was retried without a delay")
+				}
+				repair(w)
+				w.advance(time.Minute)
+				if !slices.ContainsFunc(w.savedBackups(), isServed) {
+					t.Errorf("the backup was not retried: %+v", w.savedBackups())
+				}
+			})
+		})
+	}
+}
+
 // TestBackupBeforeUpdate checks that the backup uses the running revision's commands, and that it
 // counts only once its verification does not fail.
 func TestBackupBeforeUpdate(t *testing.T) {

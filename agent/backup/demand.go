@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 const (
@@ -32,8 +33,25 @@ type demandKey struct {
 type demandAttempt struct {
 	report   cluster.ReportBackupResult
 	failures int
-	retryAt  time.Time // set after a failure
-	sent     bool      // the cluster has the report
+	endedAt  time.Time
+	began    circumstances // when the attempt began
+	sent     bool          // the cluster has the report
+}
+
+// circumstances holds the facts that change when the cause of a failed backup is repaired.
+type circumstances struct {
+	commit  signing.Hash // the newest accepted commit, which may have fixed the target or a command
+	serving int          // the number of the deployment's replicas that are ready
+	failing bool         // the volume's last backup has failed
+}
+
+// retryAt returns when a failed attempt is repeated. The delay doubles with each failure. It is MinRetryDelay if the
+// circumstances have changed, because a user or a rollout is waiting for the backup.
+func (a *demandAttempt) retryAt(now circumstances) time.Time {
+	if now != a.began {
+		return a.endedAt.Add(MinRetryDelay)
+	}
+	return a.endedAt.Add(wait.Backoff{Min: MinRetryDelay, Max: MaxRetryDelay}.Delay(a.failures - 1))
 }
 
 // Demands tracks the unscheduled backups that this node must make. A signed tag or the
@@ -114,15 +132,15 @@ func (d *Demands) assign(r *Run, open []Demand, now time.Time) (at time.Time) {
 		if last != nil && last.report.Result.Done() {
 			continue
 		}
-		if last == nil || !last.retryAt.After(now) {
+		if last == nil || !last.retryAt(r.circumstances).After(now) {
 			reason, err := d.reasonFor(o)
 			if err == nil {
 				r.cause, r.Reason, r.KeepUntil = o.cause, reason, now.Add(r.Volume.Backup.OnDemandRetention())
 				return time.Time{}
 			}
-			last = d.recordLocked(key, r.DockerName, cluster.BackupResult{Problem: engine.ErrorReason(err)})
+			last = d.recordLocked(key, r, cluster.BackupResult{Problem: engine.ErrorReason(err)})
 		}
-		at = Earliest(at, last.retryAt)
+		at = Earliest(at, last.retryAt(r.circumstances))
 	}
 	return at
 }
@@ -155,20 +173,22 @@ func (d *Demands) Finish(r *Run, b *cluster.Backup) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.recordLocked(demandKey{r.Name, r.cause}, r.DockerName, result)
+	d.recordLocked(demandKey{r.Name, r.cause}, r, result)
 }
 
-// recordLocked stores a result and queues it for reporting. The retry delay doubles with each
-// failure.
-func (d *Demands) recordLocked(key demandKey, engineName string, result cluster.BackupResult) *demandAttempt {
+// recordLocked stores a result and queues it for reporting.
+func (d *Demands) recordLocked(key demandKey, r *Run, result cluster.BackupResult) *demandAttempt {
 	result.DataName, result.BackupCause, result.Node = key.name, key.cause, d.deps.Node
-	attempt := &demandAttempt{report: cluster.ReportBackupResult{DockerName: engineName, Result: result}}
+	attempt := &demandAttempt{
+		report:  cluster.ReportBackupResult{DockerName: r.DockerName, Result: result},
+		endedAt: time.Now(),
+		began:   r.circumstances,
+	}
 	last := d.attempts[key]
 	if !result.Done() {
 		if last != nil {
 			attempt.failures, attempt.sent = last.failures, last.sent && last.report == attempt.report
 		}
-		attempt.retryAt = time.Now().Add(wait.Backoff{Min: MinRetryDelay, Max: MaxRetryDelay}.Delay(attempt.failures))
 		attempt.failures++
 	}
 	d.attempts[key] = attempt

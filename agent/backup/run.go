@@ -2,7 +2,6 @@ package backup
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -28,6 +27,8 @@ type Run struct {
 	created   time.Time // when the volume's live copy was created
 	outdated  bool      // no service has used the volume since another volume took its place
 	due       time.Time // when a scheduled backup was due
+	// circumstances is set if the volume has an open request.
+	circumstances circumstances
 
 	// The fields below are zero for a scheduled backup.
 	cause     cluster.BackupCause
@@ -51,14 +52,34 @@ func (r *Run) Lane() string {
 	return r.Target.Name
 }
 
+// lastEntry returns the newest backup.
+func (r *Run) lastEntry() (_ cluster.BackupEntry, found bool) {
+	for _, e := range r.Before.Entries {
+		if e.Cluster == "" && e.At.Equal(r.Before.Saved) {
+			return e, true
+		}
+	}
+	return cluster.BackupEntry{}, false
+}
+
+// hasReturnedToOlderCopy reports whether the live copy was out of use when the newest backup was made, as after an
+// undone restore.
+func (r *Run) hasReturnedToOlderCopy() bool {
+	if r.IsStateBackup() || !r.created.Before(r.Before.Saved) {
+		return false
+	}
+	last, _ := r.lastEntry()
+	return last.Branch != 0 && r.Branch != 0 && last.Branch != r.Branch
+}
+
 // stateFingerprints returns the fingerprints of the last backup of the cluster's state and of this run. They are
 // equal for a volume, and if either is unknown.
 func (r *Run) stateFingerprints() (saved, current stateFingerprint) {
-	last := slices.IndexFunc(r.Before.Entries, func(e cluster.BackupEntry) bool { return e.Cluster == "" && e.At.Equal(r.Before.Saved) })
-	if !r.IsStateBackup() || r.Branch == 0 || last < 0 {
+	last, found := r.lastEntry()
+	if !r.IsStateBackup() || r.Branch == 0 || !found {
 		return 0, 0
 	}
-	return stateFingerprint(r.Before.Entries[last].Branch), stateFingerprint(r.Branch)
+	return stateFingerprint(last.Branch), stateFingerprint(r.Branch)
 }
 
 // requested reports whether a tag or before_update requested the run.

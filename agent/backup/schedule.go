@@ -36,6 +36,8 @@ type Input struct {
 	Holds   map[string]*verified.BackupHold // by deployment
 	Open    map[cluster.DataName][]Demand
 	Demands *Demands
+	// ReplicasOf lists the replicas of a deployment. It is needed only with Open.
+	ReplicasOf func(deployment string) []cluster.Replica
 	// IsUnchecked reports whether a Docker volume still needs the check for a reverted disk. It may be nil.
 	IsUnchecked func(engineName string) bool
 }
@@ -66,6 +68,7 @@ func Due(in Input) (due []Run, wake time.Time) {
 	var scheduled []Run
 	add := func(r Run, created time.Time) {
 		if open := in.Open[r.Name]; len(open) > 0 {
+			r.circumstances = in.circumstancesOf(&r)
 			retryAt := in.Demands.assign(&r, open, in.Now)
 			if r.requested() {
 				due = append(due, r)
@@ -93,6 +96,17 @@ func Due(in Input) (due []Run, wake time.Time) {
 	}
 	slices.SortStableFunc(scheduled, func(a, b Run) int { return a.due.Compare(b.due) })
 	return append(due, scheduled...), wake
+}
+
+// circumstancesOf returns the current circumstances of a volume's backup.
+func (in *Input) circumstancesOf(r *Run) circumstances {
+	c := circumstances{commit: in.View.Commit, failing: r.Before.Problem != "" || r.Before.Unproved != ""}
+	for _, replica := range in.ReplicasOf(r.Name.Deployment) {
+		if replica.Serving(nil) {
+			c.serving++
+		}
+	}
+	return c
 }
 
 // deploymentRuns returns a backup for each volume of a deployment that this node backs up. While the newest
@@ -169,7 +183,7 @@ func (r *Run) dueAt(now, made time.Time) time.Time {
 	saved, current := r.stateFingerprints()
 	var early time.Time // when a backup is due regardless of the schedule
 	switch {
-	case saved != current:
+	case saved != current, r.hasReturnedToOlderCopy():
 		early = since.Add(dataSwitchInterval)
 	case r.Before.Problem != "" && since.Equal(made) && made.After(r.Before.Ended): // status still shows the failure of a replaced copy
 		early = made

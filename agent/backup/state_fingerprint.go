@@ -12,8 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// dataSwitchInterval is the shortest time between a backup of the cluster's state and a further backup that a
-// data switch starts.
+// dataSwitchInterval is the shortest time between a backup and a further backup that a data switch starts.
 const dataSwitchInterval = time.Minute
 
 // stateFingerprint identifies the parts of the cluster's state that a recovery must not lose. It is stored

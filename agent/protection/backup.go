@@ -165,6 +165,7 @@ func (k *backupKeeper) readInputLocked() backup.Input {
 			})
 		}
 		in.Open = backup.OpenDemands(snapshot.TagRequests(), in.Holds, results, in.Now)
+		in.ReplicasOf = snapshot.ReplicasOf
 	}
 	k.demands.ForgetClosed(in.Open)
 	return in

@@ -170,7 +170,9 @@ func volumeDangers(before, after *desired.Deployment, name string) (list []strin
 	case isReplaced && v.Restores():
 		list = append(list, fmt.Sprintf("the data of volume %s is replaced by a backup (x-jaco-restore)", name))
 	case isReplaced:
-		list = append(list, fmt.Sprintf("the data of volume %s is replaced: it becomes the Docker volume %s", name, after.EngineVolume(name)))
+		const switches = "the data of volume %s is replaced: it becomes the Docker volume %s, " +
+			"and its services no longer see the writes that are only in %s"
+		list = append(list, fmt.Sprintf(switches, name, after.EngineVolume(name), before.EngineVolume(name)))
 	case was.Home != v.Home && v.Home != "":
 		list = append(list, fmt.Sprintf("volume %s uses the copy on node %s, which may hold other data (x-jaco-home); "+
 			"if another copy is live, its services restart and no longer see its writes", name, v.Home))

@@ -49,6 +49,17 @@ func compileShop(t *testing.T, edits ...string) *desired.Deployment {
 	return d
 }
 
+func TestUndoneRestoreNamesTheHiddenWrites(t *testing.T) {
+	const volume = "data: {"
+	restored := compileShop(t, volume, volume+"x-jaco-restore: latest, ")
+	undone := compileShop(t, volume, volume+"x-jaco-restore: none, ")
+	want := []string{"the data of volume data is replaced: it becomes the Docker volume jaco_shop_data, " +
+		"and its services no longer see the writes that are only in " + restored.EngineVolume("data")}
+	if got := dangers(restored, undone); !slices.Equal(got, want) {
+		t.Errorf("dangers = %q, want %q", got, want)
+	}
+}
+
 func TestDangers(t *testing.T) {
 	const (
 		login       = ", auth: {forward: {service: login, port: 9000, path: /check}}"

@@ -182,8 +182,8 @@ func runTableRecipe(m *month, table, backupFlag string) {
 	m.alice.Run("rm -r ~/out")
 }
 
-// undoRestoreOfImportedVolume restores the shop's imported volume, and returns to its data as printed. The backup
-// must stay available for another restore, which must warn about the newer backup of the abandoned copy.
+// undoRestoreOfImportedVolume restores the shop's imported volume, and returns to its data as printed. A backup of
+// that data must follow, and a restore must warn about the backup of the abandoned copy.
 func undoRestoreOfImportedVolume(m *month) {
 	m.alice.Run("git pull -q --ff-only")
 	before := m.Head()
@@ -206,16 +206,35 @@ func undoRestoreOfImportedVolume(m *month) {
 		m.shop.waitForRollout()
 	})
 	checkOrders(m)
-	backupFlag := m.mustPrint(restore, `backup is of another copy .* pass (--backup \S+)`)[1]
-	m.alice.Run("git restore deployments")
-	if out := m.alice.Run(restore + " " + backupFlag); strings.Contains(out, "another copy") {
-		m.t.Errorf("the advised backup is of another copy too:\n%s", out)
+	abandoned := " --backup " + waitForBackupAfterUndo(m).UTC().Format("2006-01-02T15:04:05")
+	advised := m.mustPrint(restore+abandoned, `backup is of another copy .* pass( --backup \S+)`)[1]
+	for _, command := range []string{restore, restore + advised} {
+		m.alice.Run("git restore deployments")
+		if out := m.alice.Run(command); strings.Contains(out, "another copy") {
+			m.t.Errorf("%s selects a backup of another copy:\n%s", command, out)
+		}
 	}
 	m.mustPrint("jaco status plan", `will be restored into .* from the backup of`)
 
 	m.alice.Run("git restore --source " + before + " deployments/shop")
 	m.shop.pushApproved("Stop backing up the receipts")
 	m.shop.waitForRollout()
+}
+
+// waitForBackupAfterUndo waits until the receipts have a verified backup that is newer than the backup of their
+// abandoned copy. It returns the time of the abandoned copy's backup.
+func waitForBackupAfterUndo(m *month) (abandoned time.Time) {
+	m.Eventually(waitTimeout, "a backup after the undone restore", func(st *status.Status) (bool, string) {
+		for _, b := range st.Backups {
+			i := slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool { return e.OtherCopy })
+			if b.Volume == "receipts" && i >= 0 {
+				abandoned = b.Entries[i].At
+				return b.ProvedAt != nil && b.ProvedAt.After(abandoned), fmt.Sprintf("%+v", b)
+			}
+		}
+		return false, fmt.Sprintf("%+v", st.Backups)
+	})
+	return abandoned
 }
 
 // moveImportedVolume moves the shop's imported volume as the guide describes, which must start the shop only once. It
