@@ -165,7 +165,7 @@ func TestRepairRetriesBackupTag(t *testing.T) {
 	for name, repair := range map[string]func(*world){
 		"a commit": func(w *world) {
 			view := *w.state.View()
-			view.Commit = rev2
+			view.Claim++
 			w.state.accept(&view)
 		},
 		"a ready replica": func(w *world) {

@@ -13,7 +13,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 const (
@@ -34,21 +33,21 @@ type demandAttempt struct {
 	report   cluster.ReportBackupResult
 	failures int
 	endedAt  time.Time
-	began    circumstances // when the attempt began
-	sent     bool          // the cluster has the report
+	atStart  circumstances
+	sent     bool // the cluster has the report
 }
 
 // circumstances holds the facts that change when the cause of a failed backup is repaired.
 type circumstances struct {
-	commit  signing.Hash // the newest accepted commit, which may have fixed the target or a command
-	serving int          // the number of the deployment's replicas that are ready
-	failing bool         // the volume's last backup has failed
+	claim   uint64 // changes with each commit, which may fix the target or a command
+	serving int    // the number of the deployment's replicas that are ready
+	failing bool   // the volume's last backup has failed
 }
 
 // retryAt returns when a failed attempt is repeated. The delay doubles with each failure. It is MinRetryDelay if the
 // circumstances have changed, because a user or a rollout is waiting for the backup.
 func (a *demandAttempt) retryAt(now circumstances) time.Time {
-	if now != a.began {
+	if now != a.atStart {
 		return a.endedAt.Add(MinRetryDelay)
 	}
 	return a.endedAt.Add(wait.Backoff{Min: MinRetryDelay, Max: MaxRetryDelay}.Delay(a.failures - 1))
@@ -182,7 +181,7 @@ func (d *Demands) recordLocked(key demandKey, r *Run, result cluster.BackupResul
 	attempt := &demandAttempt{
 		report:  cluster.ReportBackupResult{DockerName: r.DockerName, Result: result},
 		endedAt: time.Now(),
-		began:   r.circumstances,
+		atStart: r.circumstances,
 	}
 	last := d.attempts[key]
 	if !result.Done() {

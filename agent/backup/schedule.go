@@ -100,7 +100,7 @@ func Due(in Input) (due []Run, wake time.Time) {
 
 // circumstancesOf returns the current circumstances of a volume's backup.
 func (in *Input) circumstancesOf(r *Run) circumstances {
-	c := circumstances{commit: in.View.Commit, failing: r.Before.Problem != "" || r.Before.Unproved != ""}
+	c := circumstances{claim: in.View.Claim, failing: r.Before.Problem != "" || r.Before.Unproved != ""}
 	for _, replica := range in.ReplicasOf(r.Name.Deployment) {
 		if replica.Serving(nil) {
 			c.serving++

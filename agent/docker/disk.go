@@ -74,7 +74,7 @@ func diskOf(path string) (engine.Disk, error) {
 	if used := float64(stat.Blocks - stat.Bfree); used > 0 {
 		disk.Used = used / (used + float64(stat.Bavail))
 	}
-	// A file system without such a limit reports a total of 0.
+	// A file system that does not limit its blocks or inodes reports a total of 0.
 	hasNoSpace := stat.Blocks > 0 && float64(stat.Bavail)*float64(stat.Frsize) < checkBytes
 	hasNoInodes := stat.Files > 0 && stat.Ffree == 0
 	if hasNoSpace || hasNoInodes {

@@ -12,7 +12,7 @@ import (
 
 const (
 	// The disk is polled every diskPollInterval, because the engine sends no event for it. A disk that accepts no
-	// writes is polled every failedDiskPollInterval, because the node takes no new replicas meanwhile.
+	// writes is polled every failedDiskPollInterval, because the node takes no new replicas until it works.
 	diskPollInterval       = time.Minute
 	failedDiskPollInterval = 10 * time.Second
 	// diskUsageInterval is how often the file system's counters are read between polls. It is shorter than the time
