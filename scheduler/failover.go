@@ -198,7 +198,7 @@ func (vm *volumeMover) usableBackup(l *failoverGroup, d *volumeCopy, v *desired.
 	switch at = vm.failoverBackup(d, target.Name); {
 	case at.IsZero():
 		why = fmt.Sprintf("volume %s has no usable backup at target %s", d.DockerName, target.Name)
-	case l.node.since.Sub(at) > v.Failover.MaxAge:
+	case verified.FailoverAge(at, &d.Volume, l.node.since) > v.Failover.MaxAge:
 		why = fmt.Sprintf("the newest backup of volume %s (%s) is older than its max_age of %s", d.DockerName, timestamp(at), v.Failover.MaxAge)
 	}
 	return at, why

@@ -231,6 +231,27 @@ func TestNoFailover(t *testing.T) {
 	}
 }
 
+// TestFailoverAfterRestoreOfAnOldBackup loses a copy that has no backup of its own yet.
+func TestFailoverAfterRestoreOfAnOldBackup(t *testing.T) {
+	for sinceRestore, wantsFailover := range map[time.Duration]bool{time.Minute: true, 2 * time.Hour: false} {
+		m, lost := newLossSim(t)
+		m.volumeOf().Failover.MaxAge = time.Hour
+		old := m.now.Add(-48 * time.Hour)
+		m.backups[0].Saved = old
+		m.backups[0].Entries = []cluster.BackupEntry{{At: old, Branch: 1000}}
+		v := m.record(lost, "jaco_shop_data")
+		v.Lineage = cluster.Lineage{Origin: cluster.OriginBackup, AsOf: old, Branch: 1001}
+		v.CreatedAt = m.now.Add(-sinceRestore)
+		m.lose(lost, 91*time.Second)
+		m.plan()
+		why := m.reasonOf("shop/db")
+		isTooOld := strings.Contains(why, "is older than its max_age")
+		if m.record(lost, "jaco_shop_data").FailingOver() != wantsFailover || isTooOld == wantsFailover {
+			t.Errorf("%s after the restore, want a failover: %t; the reason is %q", sinceRestore, wantsFailover, why)
+		}
+	}
+}
+
 func (m *sim) volumeOf() *desired.Volume { return &m.view.Deployments["shop"].Desired.Volumes[0] }
 
 // unnamedOn gives the database an unnamed volume on a node.

@@ -181,7 +181,7 @@ func (p *preparer) chooseForFailover(entries []cluster.BackupEntry, f *desired.V
 	}
 	lost, planned := &all[at], record.Restored.Add(-time.Second)
 	i := verified.ChooseFailover(entries, lost, planned, time.Now())
-	if i < 0 || entries[i].At.Before(planned) && lost.SteppedAt.Sub(entries[i].At) > f.MaxAge {
+	if i < 0 || entries[i].At.Before(planned) && verified.FailoverAge(entries[i].At, lost, lost.SteppedAt) > f.MaxAge {
 		return -1, fmt.Errorf("the backup of %s is missing or failed verification, and no other backup of this cluster can replace it",
 			record.Restored.UTC().Format(time.RFC3339))
 	}

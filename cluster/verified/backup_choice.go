@@ -60,6 +60,16 @@ func ChooseFailover(entries []cluster.BackupEntry, lost *cluster.Volume, notBefo
 	})
 }
 
+// FailoverAge returns the period of writes that a failover to a backup hides, for comparison with max_age. If the lost
+// copy was restored from that backup, the period starts at the restore.
+func FailoverAge(backup time.Time, lost *cluster.Volume, lostAt time.Time) time.Duration {
+	isRestoredFrom := lost.Origin == cluster.OriginBackup && backup.Equal(lost.AsOf)
+	if isRestoredFrom && lost.CreatedAt.After(backup) {
+		return lostAt.Sub(lost.CreatedAt)
+	}
+	return lostAt.Sub(backup)
+}
+
 // BackupNames returns the names under which the backups of a volume are stored: the current name
 // first, then the names from before a rename. A former name is omitted if a deployment still
 // declares a volume of that name, because the backups then belong to that volume.
