@@ -30,10 +30,12 @@ type Run struct {
 	// circumstances is set if the volume has an open request.
 	circumstances circumstances
 
-	// The fields below are zero for a scheduled backup.
-	cause     cluster.BackupCause
-	KeepUntil time.Time // retention does not delete the backup before this time
-	Reason    string    // the tag, or cluster.BeforeUpdate
+	// KeepUntil is set for a backup outside the schedule. Until that time, retention neither deletes nor counts it.
+	KeepUntil time.Time
+
+	// The fields below are set only for a requested backup.
+	cause  cluster.BackupCause
+	Reason string // the tag, or cluster.BeforeUpdate
 }
 
 // verifyStateInterval is how often a backup of the cluster's state is verified.

@@ -79,6 +79,9 @@ func Due(in Input) (due []Run, wake time.Time) {
 		if r.outdated { // a backup would make old data the newest backup
 			return
 		}
+		if r.hasReturnedToOlderCopy() { // the extra backup must not make retention delete the other copy's backups
+			r.KeepUntil = in.Now.Add(r.Volume.Backup.OnDemandRetention())
+		}
 		if r.due = r.dueAt(in.Now, created); !r.due.IsZero() && !r.due.After(in.Now) {
 			scheduled = append(scheduled, r)
 		} else {

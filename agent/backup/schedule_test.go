@@ -87,6 +87,11 @@ func TestOlderCopyIsBackedUpAgain(t *testing.T) {
 			t.Errorf("with %s, %d backups are due and the next is in %s, want none and %s",
 				name, len(due), wake.Sub(scheduleStart), test.want)
 		}
+		in.Now = scheduleStart.Add(test.want)
+		isExtra := test.want != scheduled
+		if due, _ := Due(in); len(due) != 1 || due[0].KeepUntil.After(in.Now) != isExtra {
+			t.Errorf("with %s, %+v is due; want one backup, which retention ignores: %t", name, due, isExtra)
+		}
 	}
 }
 
