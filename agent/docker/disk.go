@@ -34,7 +34,12 @@ func (e *Engine) Disk(ctx context.Context) (engine.Disk, error) {
 	}
 	e.dataRoots.Store(&roots)
 	for _, root := range roots {
-		if fault := e.disks.fault(ctx, root, createUnnamedFile); fault != "" {
+		fault := e.disks.fault(ctx, root, createUnnamedFile)
+		if fault == engine.DiskFull {
+			counters, _ := diskOf(root) // the counters only explain the fault
+			return engine.Disk{Path: root, Fault: fault, NoInodes: counters.NoInodes}, nil
+		}
+		if fault != "" {
 			return engine.Disk{Path: root, Fault: fault}, nil
 		}
 	}
@@ -76,8 +81,8 @@ func diskOf(path string) (engine.Disk, error) {
 	}
 	// A file system that does not limit its blocks or inodes reports a total of 0.
 	hasNoSpace := stat.Blocks > 0 && float64(stat.Bavail)*float64(stat.Frsize) < checkBytes
-	hasNoInodes := stat.Files > 0 && stat.Ffree == 0
-	if hasNoSpace || hasNoInodes {
+	disk.NoInodes = stat.Files > 0 && stat.Ffree == 0 && !hasNoSpace
+	if hasNoSpace || disk.NoInodes {
 		disk.Fault = engine.DiskFull
 	}
 	return disk, nil

@@ -43,6 +43,8 @@ type Disk struct {
 	Used float64 // the used fraction, from 0 to 1
 	// Fault is why a small write to the disk fails, such as DiskFull or "is read-only". It is "" if the disk works.
 	Fault string
+	// NoInodes is set with DiskFull if the disk has too many files. It may then have free space.
+	NoInodes bool
 }
 
 // DiskFull is the Disk.Fault of a disk that has run out of space, inodes or quota.

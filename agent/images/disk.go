@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -84,10 +85,16 @@ func (p DiskPressure) next(disk engine.Disk) DiskPressure {
 	const (
 		advice = "free some space, but do not prune images, because a waiting replica may need one"
 		full   = "the disk that holds %s is full, so services may fail to write, and the node takes no new replicas: %s"
+		inodes = "the disk that holds %s has no free inodes, so services may fail to create files, " +
+			"and the node takes no new replicas: delete unneeded files from a directory that " +
+			"`du --inodes -xS -t 1000 %s | sort -n | tail` lists"
 		failed = "the disk that holds %s %s, so the node takes no new replicas: check the disk with `dmesg`"
 		low    = "the disk that holds %s is more than %.0f%% full: %s"
 	)
 	switch {
+	case disk.NoInodes:
+		quoted := "'" + strings.ReplaceAll(disk.Path, "'", `'\''`) + "'"
+		return DiskPressure{Reason: fmt.Sprintf(inodes, disk.Path, quoted), Exhausted: true}
 	case disk.Fault == engine.DiskFull:
 		return DiskPressure{Reason: fmt.Sprintf(full, disk.Path, advice), Exhausted: true}
 	case disk.Fault != "":

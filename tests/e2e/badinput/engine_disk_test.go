@@ -3,6 +3,9 @@ package badinput
 import (
 	"crypto/rand"
 	"net/http"
+	"os"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,7 +66,7 @@ func TestFullEngineDisk(t *testing.T) {
 	check(t, disk.FillInodes())
 	deploy("blog", stage.Service{Tag: "1"}, 0)
 	wantFull(true)
-	check(t, disk.Free())
+	deleteDirectoryWithMostFiles(t, c, disk)
 	wantFull(false)
 
 	noise := make([]byte, 24<<20)
@@ -77,6 +80,22 @@ func TestFullEngineDisk(t *testing.T) {
 	deploy("large", stage.Service{Image: c.Registry.Name(large.Ref)}, 0)
 	wantFull(false)
 	deploy("wiki", stage.Service{Tag: "1"}, 1)
+}
+
+// deleteDirectoryWithMostFiles follows the advice for node n1, whose disk has no free inodes.
+func deleteDirectoryWithMostFiles(t *testing.T, c *stage.Cluster, disk *rig.EngineDisk) {
+	t.Helper()
+	reason := stage.Node(c.Member(0).Status(), "n1").Reason
+	command := regexp.MustCompile("has no free inodes.*`(du [^`]*)`").FindStringSubmatch(reason)
+	if command == nil {
+		t.Fatalf("the reason has no advice about inodes: %s", reason)
+	}
+	listing := c.NewShell(t, c.Member(0), c.Alice, c.Repo).Run(command[1])
+	fields := strings.Fields(listing)
+	if len(fields) == 0 || !strings.HasPrefix(fields[len(fields)-1], disk.Dir()+"/") {
+		t.Fatalf("%s lists no directory of the disk:\n%s", command[1], listing)
+	}
+	check(t, os.RemoveAll(fields[len(fields)-1]))
 }
 
 // TestPrunedVolumeIsMissing prunes the volume of a service without replicas. Docker 20.10 sends no event that names
