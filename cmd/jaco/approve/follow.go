@@ -44,6 +44,9 @@ func followRequest(ctx context.Context, client *rpc.Client, tag string, timeout 
 		case now.State != status.TagFailed && (now.Reason != last.Reason || now.State != last.State):
 			fmt.Fprintln(out, terminal.Sanitize(cmp.Or(now.Reason, string(now.State))))
 		}
+		if now.State == status.TagDone {
+			warnOfUnverifiedBackups(out, st, tag)
+		}
 		if last = now; last.State != status.TagPending || last.Approve != "" {
 			return cli.ErrStopWatch
 		}
@@ -67,6 +70,20 @@ func followRequest(ctx context.Context, client *rpc.Client, tag string, timeout 
 		return &cli.ExitCodeError{Code: cli.ExitNotConverged, Err: fmt.Errorf("the %s needs another signer", noun)}
 	}
 	return nil
+}
+
+// warnOfUnverifiedBackups prints a warning for each backup of a tag whose verification could not run.
+func warnOfUnverifiedBackups(out io.Writer, st *status.Status, tag string) {
+	for i := range st.Backups {
+		b := &st.Backups[i]
+		isRequested := slices.ContainsFunc(st.BackupRequests, func(q status.BackupRequest) bool {
+			return q.Tag == tag && q.Deployment == b.Deployment && q.Volume == b.Volume
+		})
+		if isRequested && b.State == status.BackupUnproved {
+			name := st.Cluster.DisplayName(b.Deployment) + b.Label()
+			fmt.Fprintln(out, terminal.Sanitize("Warning: the backup of "+name+" is not verified: "+b.Reason))
+		}
+	}
 }
 
 // requestState is the state of a request tag.

@@ -49,7 +49,7 @@ func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 		c.Warnings = append(c.Warnings, fmt.Sprintf("This skips the newer backup of %s (verification: %s).", terminal.TimeText(&listed[0].At), listed[0].Verification.Describe()))
 	}
 	if c.OtherCopy {
-		c.Warnings = append(c.Warnings, otherCopyWarning(listed))
+		c.Warnings = append(c.Warnings, otherCopyWarning(b))
 	}
 	if b.MissingAfter != nil && c.At.After(*b.MissingAfter) {
 		c.Warnings = append(c.Warnings, "Warning: URLs went missing after "+terminal.TimeText(b.MissingAfter)+
@@ -74,14 +74,22 @@ func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 
 // otherCopyWarning returns the warning for a backup that is not of the live copy. It names the newest good backup of
 // the live copy, if there is one.
-func otherCopyWarning(entries []status.BackupEntry) string {
+func otherCopyWarning(b *status.Backup) string {
 	warning := "Warning: this backup is of another copy than the one in use, so earlier writes may be missing too."
-	for _, e := range entries {
-		if !e.OtherCopy && !e.Verification.Doubtful() {
-			return warning + " For the newest backup of the current data, pass --backup " + e.At.UTC().Format(SecondFormat)
-		}
+	if at, found := LastBackupOfLiveCopy(b); found {
+		return warning + " For the newest backup of the current data, pass --backup " + at.UTC().Format(SecondFormat)
 	}
 	return warning
+}
+
+// LastBackupOfLiveCopy returns the time of this cluster's newest good backup that is in the history of the live copy.
+func LastBackupOfLiveCopy(b *status.Backup) (_ time.Time, found bool) {
+	for _, e := range b.Entries {
+		if e.Cluster == "" && !e.OtherCopy && !e.Verification.Doubtful() {
+			return e.At, true
+		}
+	}
+	return time.Time{}, false
 }
 
 // LastBackupBeforeLoss returns the time of the last good backup from before a warning about missing URLs. It reports

@@ -119,22 +119,33 @@ func newVolumeRestore(st *status.Status, data dataArgument) (*volumeRestore, err
 
 func (r *volumeRestore) label() string { return r.deployment.DisplayName() + r.backups.Label() }
 
-// choose selects the backup. There is no default if URLs went missing before the newest backup, because only the user
-// knows whether the restore is meant to bring them back.
+// choose selects the backup. There is no default if URLs went missing before the newest backup, or if that backup is
+// of another copy, because the user may then want either the newest or an earlier backup.
 func (r *volumeRestore) choose(wanted *desired.VolumeRestore, clusterID string, now time.Time) (err error) {
 	if r.choice, err = cli.ChooseBackup(r.backups, wanted, clusterID, now); err != nil {
 		return cli.WithHint(fmt.Errorf("cannot restore %s: %w", r.label(), err),
 			"To list the backups, run: jaco status backups "+r.deployment.DisplayName())
 	}
-	isDefault := wanted.At.IsZero() && clusterID == ""
-	before, found := cli.LastBackupBeforeLoss(r.backups)
-	if !isDefault || !found {
+	if isDefault := wanted.At.IsZero() && clusterID == ""; !isDefault {
 		return nil
 	}
-	err = fmt.Errorf("choose a backup of %s: URLs went missing after %s, so the newest backup may not have their data",
-		r.label(), terminal.TimeText(r.backups.MissingAfter))
-	return cli.WithHint(err,
-		"To restore the last backup from before that, run: "+cli.RestoreCommand(r.label(), before)+" --sign\n"+
+	if before, found := cli.LastBackupBeforeLoss(r.backups); found {
+		why := fmt.Sprintf("URLs went missing after %s, so the newest backup may not have their data",
+			terminal.TimeText(r.backups.MissingAfter))
+		return r.choiceError(why, "the last backup from before that", before)
+	}
+	current, found := cli.LastBackupOfLiveCopy(r.backups)
+	if found && r.choice.OtherCopy && r.backups.Lost == nil {
+		const why = "the newest backup is of a copy that the service no longer uses"
+		return r.choiceError(why, "the last backup of the current data", current)
+	}
+	return nil
+}
+
+// choiceError returns an error with the commands for an earlier backup and for the newest backup.
+func (r *volumeRestore) choiceError(why, earlier string, at time.Time) error {
+	return cli.WithHint(fmt.Errorf("choose a backup of %s: %s", r.label(), why),
+		"To restore "+earlier+", run: "+cli.RestoreCommand(r.label(), at)+" --sign\n"+
 			"To restore the newest backup, run: "+cli.RestoreCommand(r.label(), r.choice.At)+" --sign")
 }
 

@@ -184,6 +184,7 @@ func TestRestoreSameBackupAgain(t *testing.T) {
 func TestRestoreVolumeChoice(t *testing.T) {
 	lost := func(l status.LostVolume) func(*status.Backup) { return func(b *status.Backup) { b.Lost = &l } }
 	missingAfter := func(at time.Time) func(*status.Backup) { return func(b *status.Backup) { b.MissingAfter = &at } }
+	abandon := func(b *status.Backup) { b.Entries[1].OtherCopy = true }
 	earlier := noon.Add(-time.Hour)
 	for _, test := range []struct {
 		flags  backupFlags
@@ -198,7 +199,8 @@ func TestRestoreVolumeChoice(t *testing.T) {
 		{change: func(b *status.Backup) { b.Entries = b.Entries[:1] }, want: "no backup has passed verification"},
 		{change: func(b *status.Backup) { b.Volume = "files" }, want: "has backups: shop/files"},
 		{change: func(b *status.Backup) { b.Node = "n3" }, want: "lost unless node n3 returns"},
-		{change: func(b *status.Backup) { b.Entries[1].OtherCopy = true }, want: "current data, pass --backup 2026-11-23T11:00:00"},
+		{change: abandon, want: "choose a backup of shop/data: the newest backup is of a copy that the service"},
+		{change: abandon, flags: backupFlags{time: "2026-11-23T12:00:02"}, want: "pass --backup 2026-11-23T11:00:00"},
 		{change: missingAfter(noon), want: "choose a backup of shop/data: URLs went missing after"},
 		{change: missingAfter(noon), flags: backupFlags{time: "2026-11-23T12:00:02"}, want: "may not have their data"},
 		{change: missingAfter(noon.Add(time.Minute)), want: "backup of 2026-11-23 12:00:02"},

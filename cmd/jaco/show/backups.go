@@ -299,8 +299,8 @@ func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
 	return t.Flush()
 }
 
-// restoreCommand returns the command that restores a volume's newest good backup. If there is none, the
-// command has a placeholder for the time.
+// restoreCommand returns the command that restores a volume's newest good backup, preferably of its live copy. If
+// there is none, the command has a placeholder for the time.
 func restoreCommand(c *status.Cluster, b *status.Backup) string {
 	command := "jaco bootstrap restore volume " + status.ShellQuote(c.DisplayName(b.Deployment)+b.Label())
 	choice, err := cli.ChooseBackup(b, &desired.VolumeRestore{}, "", time.Now())
@@ -309,6 +309,9 @@ func restoreCommand(c *status.Cluster, b *status.Backup) string {
 		return command + " --backup TIME"
 	case b.Lost != nil:
 		return command // the advised backup may be from another cluster or volume
+	}
+	if current, found := cli.LastBackupOfLiveCopy(b); found && choice.OtherCopy {
+		choice.At = current
 	}
 	return command + " --backup " + choice.At.UTC().Format(cli.SecondFormat)
 }

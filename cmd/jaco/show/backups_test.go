@@ -77,3 +77,15 @@ func TestBackedUpHostPathShowsItsPath(t *testing.T) {
 		t.Errorf("want one row for the path, got %v and:\n%s", err, &out)
 	}
 }
+
+func TestRestoreCommandSkipsAnAbandonedCopy(t *testing.T) {
+	noon := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
+	b := &status.Backup{Deployment: "shop", Volume: "data", Entries: []status.BackupEntry{
+		{At: noon, OtherCopy: true},
+		{At: noon.Add(-time.Hour)},
+	}}
+	const want = "jaco bootstrap restore volume shop/data --backup 2026-11-23T11:00:00"
+	if got := restoreCommand(&status.Cluster{}, b); got != want {
+		t.Errorf("restoreCommand = %q, want %q", got, want)
+	}
+}

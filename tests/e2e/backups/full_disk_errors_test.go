@@ -2,6 +2,8 @@ package backups
 
 import (
 	"fmt"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -25,24 +27,31 @@ const guestBook = `services:
         echo '#!/bin/sh
         printf "%%4096s" entry >>/files/entries || echo "Status: 500 Error"
         echo' >/www/cgi-bin/index.cgi
-        chmod 777 /files /www/cgi-bin/index.cgi
-        httpd -f -p 8080 -h /www -u 65534:65534
-    stop_grace_period: 1s
+        echo started >>/files/entries
+        chmod 777 /files/entries /www/cgi-bin/index.cgi
+        trap 'exit 0' TERM
+        httpd -f -p 8080 -h /www -u 65534:65534 &
+        wait
     volumes: ["files:/files"]
     deploy: {update_config: {monitor: 1s}}
 volumes:
-  files: {}
+  files:
+    x-jaco-backup:
+      schedule: "0 0 29 2 *"
+      dump: {service: web, command: cat /files/entries}
+      verify: {restore: "cat >/files/entries"}
 `
 
 // TestRequestsFailOnAFullDisk fills Docker's disk right after a release, except for a part of the space that is
 // reserved for root. No container crashes. The first alarm must advise freeing the disk, and that must end the outage.
+// A backup on the full disk cannot be verified, and the printed command must replace it.
 func TestRequestsFailOnAFullDisk(t *testing.T) {
 	stage.Full(t)
 	if err := rig.LoopMissing(); err != nil {
 		t.Skip("on purpose: ", err)
 	}
 	image := stage.BusyBoxImage(t)
-	for _, applet := range []string{"mkdir", "chmod"} {
+	for _, applet := range []string{"cat", "chmod", "mkdir"} {
 		image.Copies["/bin/"+applet] = image.Copies["/bin/sh"]
 	}
 	var disk *rig.EngineDisk
@@ -54,10 +63,11 @@ func TestRequestsFailOnAFullDisk(t *testing.T) {
 		},
 	})
 	chat := c.NewChat(t)
+	target := fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas"))
 	const route = `routes: [{domain: shop.example.com, service: web, port: 8080, tls: "off"}]` + "\n"
 	for _, release := range []string{"one", "two"} {
 		c.Deploy(map[string]string{
-			"cluster.yaml":               notifying(chat),
+			"cluster.yaml":               notifying(chat) + target,
 			"deployments/shop/jaco.yaml": route,
 			stage.Path("shop"):           fmt.Sprintf(guestBook, release),
 		})
@@ -69,6 +79,17 @@ func TestRequestsFailOnAFullDisk(t *testing.T) {
 	if !strings.Contains(alarm, "First free some disk space on node n1.\nTo list the disks") {
 		t.Errorf("the first alarm does not advise freeing the disk:\n%s", alarm)
 	}
+	shell := c.NewShell(t, c.Any(), c.Alice, c.Repo)
+	out := shell.Run("yes | jaco audit review shop --backup --sign")
+	remedy := regexp.MustCompile("the backup of shop/files is not verified: .*`(jaco .*)`").FindStringSubmatch(out)
+	if remedy == nil {
+		t.Fatalf("the request prints no warning with a remedy:\n%s", out)
+	}
+
 	c.Check(disk.Free())
 	awaitMessage(t, c, chat, "the outage of web has ended")
+	if out := shell.Run("yes | " + remedy[1]); strings.Contains(out, "not verified") {
+		t.Errorf("%s makes no verified backup:\n%s", remedy[1], out)
+	}
+	awaitMessage(t, c, chat, "backups of shop/files succeed again")
 }
