@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -45,8 +46,20 @@ func newGitHub(t *testing.T, example string) *gitHub {
 	return &gitHub{act: rig.Tool(t, "act"), example: example}
 }
 
+// stepShell wraps bash on the runner. It appends the output of a failed step to the file in FAILED_STEPS, because act
+// closes the terminal of a failed step without reading the rest of its output. act starts a step with --noprofile.
+const stepShell = `#!/bin/bash
+[ "$1" = --noprofile ] || exec /bin/bash "$@"
+output=$(mktemp)
+/bin/bash "$@" 2>&1 | tee "$output"
+code=${PIPESTATUS[0]}
+[ "$code" = 0 ] || cat "$output" >>"$FAILED_STEPS"
+exit "$code"
+`
+
 func (g *gitHub) install(r *runner) {
 	g.runner = r
+	r.cluster.Check(os.Chmod(r.write("bin/bash", stepShell), 0o755))
 	text := r.readExample("github/" + g.example)
 	for _, s := range r.app.services[1:] {
 		text = addGitHubImage(r.cluster.T, text, s)
@@ -109,6 +122,7 @@ func (g *gitHub) start(w workflow, e event, dir, source string, secrets map[stri
 		w.numbers[e.id] = len(w.numbers) + 1
 	}
 	name, payload := gitHubEvent(e)
+	failedSteps := g.write("failed-steps.log", "")
 	args := []string{
 		name,
 		"--workflows", g.write("workflows/"+w.file, withoutKeys(t, w.text, "container")),
@@ -118,6 +132,7 @@ func (g *gitHub) start(w workflow, e event, dir, source string, secrets map[stri
 		"--no-cache-server",
 		"--no-skip-checkout",
 		"--env", "SOURCE_URL=" + source,
+		"--env", "FAILED_STEPS=" + failedSteps,
 		"--env", fmt.Sprint("GITHUB_RUN_ID=", 17_000_000_000+e.id),
 		"--env", fmt.Sprint("GITHUB_RUN_NUMBER=", w.numbers[e.id]),
 		"--env", fmt.Sprint("GITHUB_RUN_ATTEMPT=", e.attempt),
@@ -130,6 +145,9 @@ func (g *gitHub) start(w workflow, e event, dir, source string, secrets map[stri
 		args = append(args, "--local-repository", action[1]+"="+standIn)
 	}
 	log, passed = g.execute(dir, g.act, args...)
+	if output := rig.Must[[]byte](t)(os.ReadFile(failedSteps)); len(output) > 0 {
+		log += "The complete output of the failed steps:\n" + string(output)
+	}
 	t.Log(fmt.Sprintf("%s for the event %q:\n%s", w.file, e.kind, log))
 	return log, passed
 }
