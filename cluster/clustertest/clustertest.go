@@ -47,12 +47,21 @@ func NewRig(t testing.TB) *Rig {
 	return &Rig{T: t, State: cluster.NewState(objects, segments), Objects: objects, Segments: segments, Now: Start}
 }
 
-// Initialized returns a Rig whose cluster has the members node-1 and node-2, and whose anchor
-// commit is stored.
+// Initialized returns a Rig at the newest log format. Its cluster has the members node-1 and node-2,
+// and its anchor commit is stored.
 func Initialized(t testing.TB) *Rig {
+	t.Helper()
+	return InitializedAt(t, cluster.FormatNewest)
+}
+
+// InitializedAt is like Initialized, but uses the given log format. It is for tests of stored data.
+func InitializedAt(t testing.TB, format uint32) *Rig {
 	t.Helper()
 	r := NewRig(t)
 	r.Must(Init())
+	if format > cluster.FormatRelease1 {
+		r.Must(&cluster.SetFormat{Format: format})
+	}
 	r.Must(&cluster.UpdateNode{Node: Node("node-2")})
 	r.Must(&cluster.PutObjects{Objects: []cluster.StoredObject{Anchor()}})
 	return r
