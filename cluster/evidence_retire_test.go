@@ -88,7 +88,8 @@ func TestRetireEvidenceRefusals(t *testing.T) {
 			t.Errorf("%s: %v", name, result.Err)
 		}
 	}
-	if result := clustertest.NewSignedRig(t, clustertest.Init()).Apply(&cluster.RetireEvidence{Claim: 1}); !errors.Is(result.Err, cluster.ErrConflict) {
+	old := clustertest.NewSignedRigAt(t, clustertest.Init(), cluster.FormatRelease1)
+	if result := old.Apply(&cluster.RetireEvidence{Claim: 1}); !errors.Is(result.Err, cluster.ErrConflict) {
 		t.Errorf("in an older format: %v", result.Err)
 	}
 }

@@ -37,8 +37,8 @@ func TestPruneGuard(t *testing.T) {
 		{name: "a setting that cannot be read", before: 6, after: 3, cluster: "prune: {max_deployments: many}", want: "exceeds the limit of 2"},
 	}
 	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			r := clustertest.NewSignedRig(t, clustertest.Init())
+		remove := func(t *testing.T, format uint32) (*signing.Verdict, *signing.Refusal, signing.Hash) {
+			r := clustertest.NewSignedRigAt(t, clustertest.Init(), format)
 			files := clustertest.Apps(t, test.before)
 			if test.cluster != "" {
 				files["cluster.yaml"] = test.cluster
@@ -51,14 +51,28 @@ func TestPruneGuard(t *testing.T) {
 				tip = r.History.Commit(tip, clustertest.Apps(t, test.after), test.message, clustertest.Key("alice"))
 			}
 			r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
-			verdict, err := signing.Verify(r.Objects, from, tip, signing.Options{Now: r.Now})
+			verdict, err := signing.Verify(r.Objects, from, tip, r.Options())
 			if err != nil || verdict.Refusal != nil {
 				t.Fatal(err, verdict)
 			}
-			refusal, err := PruneGuard(r.Objects, from, verdict, signing.Options{})
+			refusal, err := PruneGuard(r.Objects, from, verdict, r.Options())
 			if err != nil {
 				t.Fatal(err)
 			}
+			return verdict, refusal, tip
+		}
+		t.Run(test.name, func(t *testing.T) {
+			verdict, refusal, _ := remove(t, cluster.FormatNewest)
+			want := 0
+			if test.want != "" {
+				want = test.before - test.after
+			}
+			if refusal != nil || len(verdict.Pending) != want {
+				t.Errorf("refusal %+v, pending %+v, want %d waiting removals", refusal, verdict.Pending, want)
+			}
+		})
+		t.Run(test.name+", in the history of release 0.1", func(t *testing.T) {
+			_, refusal, tip := remove(t, cluster.FormatRelease1)
 			if test.want == "" {
 				if refusal != nil {
 					t.Errorf("refused: %s", refusal.Detail)
@@ -93,11 +107,11 @@ func TestPruneGuardOnlyRoot(t *testing.T) {
 
 	tip := r.History.Commit(r.At.Commit, withBob(0), "Clean up\n\nAllow-Prune: 6", clustertest.Key("bob"))
 	r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
-	verdict, err := signing.Verify(r.Objects, r.At, tip, signing.Options{Now: r.Now})
+	verdict, err := signing.Verify(r.Objects, r.At, tip, r.Options())
 	if err != nil || verdict.Refusal != nil {
 		t.Fatal(err, verdict)
 	}
-	if refusal, err := PruneGuard(r.Objects, r.At, verdict, signing.Options{}); err != nil || refusal == nil {
-		t.Errorf("bob, who is not root, may remove all: %v %v", refusal, err)
+	if _, err := PruneGuard(r.Objects, r.At, verdict, r.Options()); err != nil || len(verdict.Pending) != 6 {
+		t.Errorf("bob, who is not root, may remove all: pending %+v, error %v", verdict.Pending, err)
 	}
 }

@@ -117,7 +117,7 @@ func TestRenamingWithEnvironments(t *testing.T) {
 		{[]string{"a--staging:1 data", "b--staging:1 data"}, []string{"a--qa:2 data", "b--qa:2 data"}, []string{"a--qa a--staging", "b--qa b--staging"}},
 		{[]string{"old:1 data", "old--staging:2 data"}, []string{"new:3 data", "new--qa:4 data"}, []string{"new old", "new--qa old--staging"}},
 	} {
-		r := Renaming{Environments: []string{"prod", "staging", "qa"}}
+		r := Renaming{Rules: signing.RulesNewest, Environments: []string{"prod", "staging", "qa"}}
 		var old, next map[string]*desired.Deployment
 		r.Before, old = fleetOf(c.before...)
 		r.After, next = fleetOf(c.after...)
@@ -142,16 +142,14 @@ func TestHeldRenameKeepsPrunedVolume(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		from, path string
-		rules      signing.Rules
 		keeps      bool
 	}{
-		"renamed":         {"", "/data", signing.RulesChanges, true},
-		"starts empty":    {desired.FromNothing, "/data", signing.RulesChanges, false},
-		"at another path": {"", "/cache", signing.RulesChanges, false},
-		"older rules":     {"", "/data", signing.RulesFleetSize, false},
+		"renamed":         {"", "/data", true},
+		"starts empty":    {desired.FromNothing, "/data", false},
+		"at another path": {"", "/cache", false},
 	} {
 		r := Renaming{
-			Rules: test.rules, Old: mounting(desired.Volume{Name: "data", Prune: true}, "/data"),
+			Rules: signing.RulesNewest, Old: mounting(desired.Volume{Name: "data", Prune: true}, "/data"),
 			New: mounting(desired.Volume{Name: "files", From: test.from}, test.path),
 		}
 		if got := r.Keeps(nil, "shop", "data"); got != test.keeps {

@@ -151,12 +151,21 @@ type SignedRig struct {
 	At      signing.Position // the position after the last claim
 }
 
-// NewSignedRig creates a cluster with the given command, whose anchor it sets.
+// NewSignedRig creates a cluster at the newest log format with the given command, whose anchor it sets.
 func NewSignedRig(t testing.TB, init *cluster.InitCluster) *SignedRig {
+	t.Helper()
+	return NewSignedRigAt(t, init, cluster.FormatNewest)
+}
+
+// NewSignedRigAt is like NewSignedRig, but uses the given log format. It is for tests of stored data.
+func NewSignedRigAt(t testing.TB, init *cluster.InitCluster, format uint32) *SignedRig {
 	t.Helper()
 	r := &SignedRig{Rig: NewRig(t), History: NewHistory(t)}
 	init.Meta.Anchor = r.History.Commit(signing.Hash{}, Fleet(t, "shop:1"), "first", Key("alice"))
 	r.Must(init)
+	if format > r.State.Format() {
+		r.Must(&cluster.SetFormat{Format: format})
+	}
 	r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
 	at, _, err := signing.Anchor(r.Objects, init.Meta.Anchor)
 	if err != nil {
@@ -168,9 +177,8 @@ func NewSignedRig(t testing.TB, init *cluster.InitCluster) *SignedRig {
 	return r
 }
 
-// AllowRetirement raises the log format so that evidence can be retired, and adds ten claims.
+// AllowRetirement adds ten claims, so that there is evidence to retire.
 func (r *SignedRig) AllowRetirement() *SignedRig {
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	for i := range 10 {
 		r.Push(fmt.Sprint("shop:", i+4))
 	}
@@ -185,10 +193,21 @@ func (r *SignedRig) Push(image string) {
 	r.Claim(tip)
 }
 
+// Options returns the options under which the next claim is verified.
+func (r *SignedRig) Options(tags ...signing.Hash) signing.Options {
+	return cluster.VerifyOptions(cluster.RulesOf(r.State.Format()), r.Now.Add(time.Second), "main", tags)
+}
+
 // Claim verifies a tip at the current time and claims it, as a leader would.
 func (r *SignedRig) Claim(tip signing.Hash) {
 	r.T.Helper()
-	verdict, err := signing.Verify(r.Objects, r.At, tip, signing.Options{Now: r.Now.Add(time.Second)})
+	r.ClaimWith(tip, r.Options())
+}
+
+// ClaimWith is like Claim, but verifies the tip with the given options.
+func (r *SignedRig) ClaimWith(tip signing.Hash, options signing.Options) {
+	r.T.Helper()
+	verdict, err := signing.Verify(r.Objects, r.At, tip, options)
 	if err != nil {
 		r.T.Fatal(err)
 	}
@@ -200,7 +219,8 @@ func (r *SignedRig) Claim(tip signing.Hash) {
 		r.T.Fatal(err)
 	}
 	last, _ := r.State.Read().LastClaim()
-	r.Must(&cluster.AdvanceRevision{Claim: cluster.Claim{Number: last.Number + 1, From: r.At.Commit, Commit: tip, Digest: digest}})
+	claim := cluster.Claim{Number: last.Number + 1, From: r.At.Commit, Commit: tip, Digest: digest, Tags: options.Tags}
+	r.Must(&cluster.AdvanceRevision{Claim: claim})
 	r.At = verdict.Position
 }
 

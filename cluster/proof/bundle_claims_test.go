@@ -76,7 +76,7 @@ func TestClaimsRefusedForTheirTime(t *testing.T) {
 // TestWrongClockOfOneNode checks that a disputed claim is followed, and that its warning ends once the
 // node reports that its own clock was wrong. No other node can withdraw that report.
 func TestWrongClockOfOneNode(t *testing.T) {
-	r := newSignedRig(t)
+	r := newSignedRigAt(t, cluster.FormatRelease1) // its events have no typed fields
 	r.Push("shop:3")
 	report := func(node, message string) {
 		r.Must(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventLeaderMisbehaviour, Node: node, Revision: r.At.Commit, Message: message}}})
@@ -95,7 +95,7 @@ func TestWrongClockOfOneNode(t *testing.T) {
 	report("node-1", "claim 3 was made when it says: the clock was wrong")
 	disputed(false)
 
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	reportTyped := func(timely bool) {
 		r.Must(&cluster.RecordEvents{Events: []cluster.Event{{
 			Type: cluster.EventLeaderMisbehaviour, Node: "node-1", Revision: r.At.Commit, Message: "other words", Timing: cluster.ClaimTiming{Claim: 3, Timely: timely},
@@ -180,12 +180,16 @@ func TestBundleOfANewcomer(t *testing.T) {
 
 // TestBundleWithAMassDeletion checks that offline verification also applies the prune guard.
 func TestBundleWithAMassDeletion(t *testing.T) {
-	r := newSignedRig(t)
-	r.PushFiles(clustertest.Apps(t, 6))
-	r.PushFiles(clustertest.Apps(t, 1))
-	_, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
-	var failed *VerificationError
-	if !errors.As(err, &failed) || !strings.Contains(failed.What, string(claimcheck.ReasonPrune)) {
-		t.Errorf("error %v", err)
+	for format, want := range map[uint32]string{
+		cluster.FormatNewest:   "digest", // the removals wait, so the content differs from the claim's
+		cluster.FormatRelease1: string(claimcheck.ReasonPrune),
+	} {
+		r := newSignedRigAt(t, format)
+		r.PushFiles(clustertest.Apps(t, 6))
+		r.PushFiles(clustertest.Apps(t, 1))
+		_, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
+		if failed, found := errors.AsType[*VerificationError](err); !found || !strings.Contains(failed.What, want) {
+			t.Errorf("format %d: error %v", format, err)
+		}
 	}
 }

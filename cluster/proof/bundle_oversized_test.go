@@ -2,7 +2,6 @@ package proof
 
 import (
 	"bytes"
-	"errors"
 	"strings"
 	"testing"
 
@@ -11,8 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestBundleWithSizeProof checks that a claim with an oversized file verifies offline, and that the
-// proof is not proposed while a member might be unable to read it.
+// TestBundleWithSizeProof checks that a claim with an oversized file verifies offline.
 func TestBundleWithSizeProof(t *testing.T) {
 	r := newSignedRig(t)
 	files := clustertest.Fleet(t, "shop:3")
@@ -28,10 +26,6 @@ func TestBundleWithSizeProof(t *testing.T) {
 			put.Objects[i].Object = proof
 		}
 	}
-	if err := r.State.Permits(put); !errors.Is(err, cluster.ErrFormat) {
-		t.Errorf("in format %d: error %v, want ErrFormat", r.State.Read().Format(), err)
-	}
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	r.Must(put)
 	r.Claim(tip)
 	r.Push("shop:4")

@@ -51,7 +51,7 @@ func TestMissingSegmentIsNotAMissingObject(t *testing.T) {
 
 // TestOutcomesAcrossUpgrade replays a log with refusals before and after FormatRelease3.
 func TestOutcomesAcrossUpgrade(t *testing.T) {
-	r := newSignedRig(t)
+	r := newSignedRigAt(t, cluster.FormatRelease1)
 	r.Apply(&cluster.RecordEvents{})
 	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	r.Apply(&cluster.RecordEvents{})

@@ -16,17 +16,21 @@ import (
 func TestBundleRules(t *testing.T) {
 	for name, raiseFirst := range map[string]bool{"old claim": false, "new claim that needs the old rules": true} {
 		t.Run(name, func(t *testing.T) {
-			r := newSignedRig(t)
+			r := newSignedRigAt(t, cluster.FormatRelease1)
 			files := clustertest.Fleet(t, "shop:3")
 			files["trust.yaml"] = strings.Replace(twoPeople(t), "approvals: 2", "approvals: 1", 1)
 			files["trust.yaml"] = strings.Replace(files["trust.yaml"], "rules:\n", "rules:\n  - {paths: [cluster.yaml], signers: [bob]}\n", 1)
 			r.PushFiles(files)
+			oldRules := r.Options()
 			if raiseFirst {
-				r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
+				r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 			}
 			files["cluster.yaml"] = "backup: {targets: {mine: {path: /tmp/elsewhere}}}\n"
-			r.PushFiles(files) // signed by root: pending bob's approval under the old rules, approved under the new rules
-			r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
+			// A root signer's change waits for bob under the old rules, and is approved under the new rules.
+			tip := r.History.Commit(r.At.Commit, files, "change", clustertest.Key("alice"))
+			r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
+			r.ClaimWith(tip, oldRules)
+			r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 			_, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
 			var failed *VerificationError
 			if errors.As(err, &failed) != raiseFirst {
@@ -42,7 +46,6 @@ func TestBundleReportsReapproval(t *testing.T) {
 	r.PushFiles(files)
 	files["trust.yaml"] = twoPeople(t)
 	r.PushFiles(files)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	tags := []signing.Hash{r.signedTag("approve/shop/1", r.At.Commit, clustertest.Key("bob"))}
 	r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
 	r.claimTags(tags, tags)

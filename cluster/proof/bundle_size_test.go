@@ -51,7 +51,7 @@ func TestEvidenceIsSmall(t *testing.T) {
 func (r *signedRig) claimEvidence(tip signing.Hash) {
 	r.T.Helper()
 	recorder := signing.NewRecorder(r.Objects)
-	verdict, err := signing.Verify(recorder, r.At, tip, signing.Options{Now: r.Now})
+	verdict, err := signing.Verify(recorder, r.At, tip, r.Options())
 	if err != nil {
 		r.T.Fatal(err)
 	}

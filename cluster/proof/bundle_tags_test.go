@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hiddeco/sshsig"
@@ -74,7 +73,7 @@ func waits(p signing.Position, unit string) bool { return len(p.Units[unit].Vouc
 // computed with the tags in judged.
 func (r *signedRig) claimTags(named, judged []signing.Hash) {
 	r.T.Helper()
-	verdict, err := signing.Verify(r.Objects, r.At, r.At.Commit, signing.Options{Now: r.Now, Tags: judged})
+	verdict, err := signing.Verify(r.Objects, r.At, r.At.Commit, r.Options(judged...))
 	if err != nil {
 		r.T.Fatal(err)
 	}
@@ -113,21 +112,9 @@ func TestBundleWithTags(t *testing.T) {
 // TestBundleNamesApproverOfUnsignedCommit covers a claim whose only signature is on a tag.
 func TestBundleNamesApproverOfUnsignedCommit(t *testing.T) {
 	r := newSignedRig(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease4})
 	claim := func(commit signing.Hash, tags ...signing.Hash) {
 		r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
-		rules := cluster.RulesOf(cluster.FormatRelease4)
-		verdict, err := signing.Verify(r.Objects, r.At, commit, cluster.VerifyOptions(rules, r.Now.Add(time.Second), "main", tags))
-		if err != nil {
-			t.Fatal(err)
-		}
-		content, err := cluster.ReadContent(r.Objects, verdict.Position, rules, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		last, _ := r.State.Read().LastClaim()
-		r.Must(&cluster.AdvanceRevision{Claim: cluster.Claim{Number: last.Number + 1, From: r.At.Commit, Commit: commit, Digest: content.Digest, Tags: tags}})
-		r.At = verdict.Position
+		r.ClaimWith(commit, r.Options(tags...))
 	}
 	files := clustertest.Fleet(t, "shop:3")
 	files["trust.yaml"] = strings.Replace(files["trust.yaml"], "version: 1", "version: 2\nunsigned_commits: wait", 1)

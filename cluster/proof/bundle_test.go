@@ -41,8 +41,8 @@ func TestBundleVerifies(t *testing.T) {
 		Index: s.Index(), Time: s.Time(), Entries: head.Number, Head: fmt.Sprintf("%x", head.Hash),
 		Objects: len(objects), Branch: "main", Anchor: s.Meta().Anchor, RootChecked: true, Accepted: r.At.Commit,
 		Claims: []BundleClaim{
-			{Number: 1, Index: 4, Entry: 4, Time: claims[0].Time, Commit: claims[0].Commit, Commits: 1, Signers: []string{"alice"}, Tags: []BundleTag{}},
-			{Number: 2, Index: 6, Entry: 6, Time: claims[1].Time, Commit: claims[1].Commit, Commits: 1, Signers: []string{"alice"}, Tags: []BundleTag{}},
+			{Number: 1, Index: 5, Entry: 5, Time: claims[0].Time, Commit: claims[0].Commit, Commits: 1, Signers: []string{"alice"}, Tags: []BundleTag{}},
+			{Number: 2, Index: 7, Entry: 7, Time: claims[1].Time, Commit: claims[1].Commit, Commits: 1, Signers: []string{"alice"}, Tags: []BundleTag{}},
 		},
 		Signatures: []BundleSignature{{Node: "node-1", Key: fmt.Sprintf("%x", r.signer.fingerprint())}},
 		Requests:   []BundleRequest{},

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 )
 
@@ -83,10 +84,16 @@ type signedRig struct {
 
 func newSignedRig(t testing.TB) *signedRig {
 	t.Helper()
+	return newSignedRigAt(t, cluster.FormatNewest)
+}
+
+// newSignedRigAt returns a cluster with the given log format. It is for tests of old bundles.
+func newSignedRigAt(t testing.TB, format uint32) *signedRig {
+	t.Helper()
 	r, init := &signedRig{ca: newAuthority(t, "authority")}, clustertest.Init()
 	r.signer = r.ca.node(t, "node-1")
 	init.Meta.CA, init.Node.CertificateKey = r.ca.pem, r.signer.fingerprint()
-	r.SignedRig = clustertest.NewSignedRig(t, init)
+	r.SignedRig = clustertest.NewSignedRigAt(t, init, format)
 	return r
 }
 

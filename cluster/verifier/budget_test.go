@@ -18,7 +18,7 @@ func overBudget(image string) map[string]string {
 }
 
 func TestBudgetSparesRunningRevisions(t *testing.T) {
-	b := newBench(t).withOldRules()
+	b := newBenchAt(t, cluster.FormatRelease1)
 	b.claim(b.commit(b.alice, overBudget("web:1")), nil)
 	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease4})
 	b.open()

@@ -34,7 +34,6 @@ func TestCheckpointHoldsWhatTheNodeAccepted(t *testing.T) {
 	leader.apply(leader.now, &cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{
 		{Name: "shop", Converged: commits[0]}, {Name: "retired", Converged: commits[1]},
 	}})
-	leader.apply(leader.now, &cluster.SetFormat{Format: cluster.FormatNewest})
 	data := leader.checkpoint()
 	var c Checkpoint
 	if err := json.Unmarshal(data, &c); err != nil {

@@ -8,7 +8,7 @@ import (
 
 // TestCorrectedResultWaitsForTheNextCommit checks that an upgrade changes nothing that runs.
 func TestCorrectedResultWaitsForTheNextCommit(t *testing.T) {
-	b := newBench(t).withOldRules()
+	b := newBenchAt(t, cluster.FormatRelease1)
 	follower := b.follower(t).withOldRules()
 	b.claim(b.commit(b.alice, map[string]string{
 		"deployments/shop/compose.yaml": composeOf("web:1"), "deployments/shop/prod.yaml": composeOf("web:prod"),

@@ -52,6 +52,12 @@ rules:
 
 func newBench(t *testing.T) *bench {
 	t.Helper()
+	return newBenchAt(t, cluster.FormatNewest)
+}
+
+// newBenchAt returns a node of a cluster that was created with the given log format. It is for tests of stored data.
+func newBenchAt(t *testing.T, format uint32) *bench {
+	t.Helper()
 	ctx := t.Context()
 	git := rig.StartGit(t)
 	b := &bench{
@@ -72,12 +78,29 @@ func newBench(t *testing.T) *bench {
 		Meta: cluster.Meta{ID: testCluster, Name: "test", CA: []byte("pem"), Repo: cluster.Repo{URL: bare, Branch: "main"}, Anchor: b.anchor},
 		Node: cluster.Node{Name: "n1", Address: "127.0.0.1:7000", CertificateKey: [32]byte{1}, SealKey: "age1x", State: cluster.NodeReady},
 	})
+	if format > cluster.FormatRelease1 {
+		b.apply(b.now, &cluster.SetFormat{Format: format})
+	}
 	b.load()
 	if _, err := PinAnchor(b.dir, testCluster, b.objects, b.anchor); err != nil {
 		t.Fatal(err)
 	}
 	b.open()
+	b.setRules(cluster.RulesOf(format))
 	return b
+}
+
+// setRules sets Record.Rules, as if an earlier release had created the trust store.
+func (b *bench) setRules(rules signing.Rules) {
+	b.t.Helper()
+	record := b.Record()
+	if record.Rules == rules {
+		return
+	}
+	record.Rules = rules
+	if err := b.save(record, nil); err != nil {
+		b.t.Fatal(err)
+	}
 }
 
 // open opens a new Verifier on the node's directory, as a restarted daemon would.

@@ -14,7 +14,7 @@ import (
 func composeOf(image string) string { return "services:\n  web:\n    image: " + image + "\n" }
 
 func TestFleetOver16MiBNeedsNewRules(t *testing.T) {
-	b := newBench(t).withOldRules()
+	b := newBenchAt(t, cluster.FormatRelease1)
 	files := map[string]string{}
 	for _, name := range []string{"blog", "shop"} {
 		files["deployments/"+name+"/compose.yaml"] = composeOf("web:1")

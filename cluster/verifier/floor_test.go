@@ -114,7 +114,7 @@ func (b *bench) wantWaysBack(name string, images ...string) {
 
 func TestFloorAllowsTheContentAtItsCommit(t *testing.T) {
 	for _, ownClaim := range []bool{true, false} {
-		b := newRetiringBench(t)
+		b := newBench(t)
 		b.push(b.deploy(b.alice, "blog", "blog:vulnerable"))
 		b.release("shop:1", "shop:2")
 		if floor := b.floor("blog", "blog:fixed"); ownClaim {
@@ -131,7 +131,7 @@ func TestFloorAllowsTheContentAtItsCommit(t *testing.T) {
 }
 
 func TestFloorDoesNotEndTheRollbackOfAnotherDeployment(t *testing.T) {
-	b := newRetiringBench(t)
+	b := newBench(t)
 	commits := b.release("shop:old", "shop:good", "shop:bad")
 	recorded := cluster.DeploymentStatus{Name: "shop", Converged: commits[1], RolledBack: commits[2]}
 	b.setStatus(recorded)
@@ -149,20 +149,22 @@ func TestFloorDoesNotEndTheRollbackOfAnotherDeployment(t *testing.T) {
 }
 
 func TestFloorFromBeforeTheUpgrade(t *testing.T) {
-	b := newBench(t)
-	b.restartWith(func(r *Record) { r.Rules = signing.RulesChanges })
+	b := newBenchAt(t, cluster.FormatRelease4)
 	b.claim(b.deploy(b.alice, "shop", "shop:1"), nil)
 	b.claim(b.deploy(b.alice, "shop", "shop:2"), nil)
-	if b.claim(b.floor("blog", "blog:1"), nil); len(b.Record().UnitFloors) > 0 {
-		t.Errorf("under the old rules, the record has the floors %+v", b.Record().UnitFloors)
-	}
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease5})
+	floor := b.floor("blog", "blog:1")
+	b.claim(floor, nil)
+	b.restartWith(func(r *Record) { // release 0.4 stored one floor for all deployments
+		r.UnitFloors = nil
+		r.Floor = &Floor{Claim: r.Claim, Commit: floor}
+	})
+	b.raiseFormat()
 	b.claim(b.deploy(b.alice, "shop", "shop:3"), nil)
 	b.wantWaysBack("shop", "shop:2")
 }
 
 func TestFloorInABuildDoesNotEndARequestedRollback(t *testing.T) {
-	b := newRetiringBench(t)
+	b := newBench(t)
 	commits := b.release("shop:1\n    user: good", "shop:1")
 	recorded := cluster.DeploymentStatus{Name: "shop", Converged: commits[0], RolledBack: commits[1], OnRequest: true}
 	b.setStatus(recorded)

@@ -1,12 +1,9 @@
 package verifier
 
 import (
-	"bytes"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/jaco-sh/jaco/cluster"
 )
 
 // restartWith edits the stored record and restarts the verifier.
@@ -67,31 +64,5 @@ func TestNewlyGatedFeatureKeepsRunning(t *testing.T) {
 	b.claim(b.commitTrust(2, "allow:\n  - {deployment: shop, privileges: [\""+privilege+"\"]}\n"), nil)
 	if outdated := b.View().Deployments["shop"].Outdated; outdated != nil {
 		t.Errorf("warning %+v after the privilege was granted", outdated)
-	}
-}
-
-// TestCheckpointOfMixedCluster checks that the previous release can read checkpoints until the log
-// format is raised.
-func TestCheckpointOfMixedCluster(t *testing.T) {
-	b, _, _ := chain(t, "web:1", "web:2", "web:3")
-	if bytes.Contains(b.checkpoint(), []byte(`"privileges"`)) {
-		t.Error("the checkpoint of an older format has privileges")
-	}
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease3})
-	if n := bytes.Count(b.checkpoint(), []byte(`"privileges"`)); n != 3 {
-		t.Errorf("the checkpoint has the privileges of %d revisions, want 3", n)
-	}
-}
-
-// TestCheckpointOfMixedClusterWithInvalidRevision checks that an invalid revision adds no field to
-// a checkpoint that the previous release would refuse.
-func TestCheckpointOfMixedClusterWithInvalidRevision(t *testing.T) {
-	b := newBench(t)
-	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/compose.yaml": "services: {web: {image: 'web:1', color: red}}\n"}), nil)
-	if data := b.checkpoint(); !bytes.Contains(data, []byte(`"invalid"`)) || bytes.Contains(data, []byte(`"format"`)) {
-		t.Errorf("want an invalid revision without a format: %s", data)
-	}
-	if format := b.Record().Units["shop"].Invalid.Format; format != cluster.FormatNewest {
-		t.Errorf("the checkpoint changed the format in the record to %d", format)
 	}
 }

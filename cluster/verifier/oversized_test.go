@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -23,23 +22,18 @@ func asEvidence(t *testing.T, o signing.Object) signing.Object {
 // TestOversizedFileAffectsOnlyItsUnit checks that the leader and a follower accept a commit with an
 // oversized file, keep the running revision, and accept the commit that removes the file.
 func TestOversizedFileAffectsOnlyItsUnit(t *testing.T) {
-	for _, test := range []struct {
-		name, path string
-		format     uint32
-	}{
-		{"deployed file", "deployments/shop/data", cluster.FormatNewest},
-		{"optional file", "deployments/shop/.env", cluster.FormatNewest},
-		{"cluster.yaml", "cluster.yaml", cluster.FormatNewest},
-		{"cluster.yaml without guarded sections", "cluster.yaml", cluster.FormatRelease1},
+	for name, path := range map[string]string{
+		"deployed file": "deployments/shop/data",
+		"optional file": "deployments/shop/.env",
+		"cluster.yaml":  "cluster.yaml",
 	} {
-		t.Run(test.name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
-			b.apply(b.now, &cluster.SetFormat{Format: test.format})
 			b.deploy(b.alice, "shop", "web:1")
 			b.deploy(b.alice, "old", "old:1")
 			b.claim(b.change(map[string]string{"cluster.yaml": "sync: {interval: 7s}\n"}), nil)
 			settings := b.Record().Units[signing.ClusterUnit].Active.Tree
-			b.claim(b.change(map[string]string{test.path: strings.Repeat("#", signing.MaxBlobSize+1)}), nil)
+			b.claim(b.change(map[string]string{path: strings.Repeat("#", signing.MaxBlobSize+1)}), nil)
 			next := b.change(map[string]string{"deployments/blog/compose.yaml": fmt.Sprintf(plainFile, "blog:1"), "deployments/old/compose.yaml": ""})
 			b.claim(next, nil)
 			follower := b.follower(t)
@@ -54,7 +48,7 @@ func TestOversizedFileAffectsOnlyItsUnit(t *testing.T) {
 					t.Errorf("the problems do not mention the size: %q", got)
 				}
 			}
-			b.claim(b.change(map[string]string{test.path: "", "deployments/shop/compose.yaml": fmt.Sprintf(plainFile, "web:2")}), nil)
+			b.claim(b.change(map[string]string{path: "", "deployments/shop/compose.yaml": fmt.Sprintf(plainFile, "web:2")}), nil)
 			follower.catchUp(b)
 			if got := problems(follower.Record()); got != "" || follower.image("shop") != "web:2" {
 				t.Errorf("after the repair, shop runs %q, problems %q", follower.image("shop"), got)

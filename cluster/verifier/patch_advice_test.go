@@ -2,13 +2,10 @@ package verifier
 
 import (
 	"testing"
-
-	"github.com/jaco-sh/jaco/cluster"
 )
 
 func TestViewMarksMistakesThatAPatchFixes(t *testing.T) {
 	b := newBench(t)
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatNewest})
 	for _, test := range []struct {
 		file string
 		want bool

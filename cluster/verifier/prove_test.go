@@ -37,7 +37,7 @@ func TestProveFromTrustStore(t *testing.T) {
 // TestProveAfterRetirement proves a running revision without reading a segment, and a retired
 // revision only once its segments can be read.
 func TestProveAfterRetirement(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	old := leader.release("web:0")[0]
 	oldSpec := specsOf(leader.View())["shop"][0]
 	commits := leader.release("web:1", "web:2", "web:3", "web:4", "web:5", "web:6")

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -38,7 +39,7 @@ func TestMassDeletionWaits(t *testing.T) {
 // TestMassDeletionUnderOlderRules checks that a claim that removes too many deployments is refused
 // entirely, and is accepted once a root signer allows it.
 func TestMassDeletionUnderOlderRules(t *testing.T) {
-	b := newBench(t).withOldRules()
+	b := newBenchAt(t, cluster.FormatRelease1)
 	for _, name := range []string{"api", "shop", "web"} {
 		b.claim(b.deploy(b.alice, name, "nginx:1"), nil)
 	}

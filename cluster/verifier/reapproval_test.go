@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,11 +38,7 @@ func clusterFile(zone, version string) map[string]string {
 // withOldRules makes the node look like one that an earlier release initialized.
 func (b *bench) withOldRules() *bench {
 	b.t.Helper()
-	record := b.Record()
-	record.Rules = signing.RulesWholeFile
-	if err := b.save(record, nil); err != nil {
-		b.t.Fatal(err)
-	}
+	b.setRules(signing.RulesWholeFile)
 	return b
 }
 
@@ -53,7 +50,7 @@ func (b *bench) delegate() (bob *rig.Key) {
 
 func (b *bench) raiseFormat() {
 	b.t.Helper()
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease3})
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatNewest})
 	b.verifyAll()
 }
 
@@ -95,7 +92,7 @@ func TestDelegatedClusterFile(t *testing.T) {
 }
 
 func TestSectionsAfterUpgrade(t *testing.T) {
-	b := newBench(t).withOldRules()
+	b := newBenchAt(t, cluster.FormatRelease1)
 	lagging := b.follower(t).withOldRules()
 	bob := b.delegate()
 	old := b.commit(bob, clusterFile("a", "v1"))
@@ -123,8 +120,11 @@ func TestSectionsAfterUpgrade(t *testing.T) {
 	}
 	for _, node := range []*bench{b, lagging, early, late} {
 		node.wantCluster("b", "v1")
-		if _, refusals := node.lastEntry(); refusals > 0 || len(node.status().Cluster.Warnings) > 0 || len(node.View().Pending) != 1 {
-			t.Errorf("%d refusals, warnings %q, pending %+v", refusals, node.status().Cluster.Warnings, node.View().Pending)
+		warnings := slices.DeleteFunc(node.status().Cluster.Warnings, func(w string) bool {
+			return strings.HasPrefix(w, "the backups have no recovery keys")
+		})
+		if _, refusals := node.lastEntry(); refusals > 0 || len(warnings) > 0 || len(node.View().Pending) != 1 {
+			t.Errorf("%d refusals, warnings %q, pending %+v", refusals, warnings, node.View().Pending)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func TestLeaderCannotChooseOldRules(t *testing.T) {
 		"in a snapshot without the format, after a restart": func(node, leader *bench) { node.reopen(); node.install(leader) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			leader := newBench(t).withOldRules()
+			leader := newBenchAt(t, cluster.FormatRelease1)
 			node := leader.follower(t).withOldRules()
 			bob := leader.delegate()
 			node.catchUp(leader)
@@ -154,7 +154,7 @@ func TestLeaderCannotChooseOldRules(t *testing.T) {
 // TestSectionOfInvalidFile covers a guarded section that was accepted under the old rules but never
 // took effect.
 func TestSectionOfInvalidFile(t *testing.T) {
-	b := newBench(t).withOldRules()
+	b := newBenchAt(t, cluster.FormatRelease1)
 	bob := b.delegate()
 	b.claimWithEvidence(b.commit(bob, clusterFile("a", "")))
 	b.claimWithEvidence(b.commit(bob, clusterFile("not a label", "v9")))

@@ -54,7 +54,7 @@ func TestRestartKeepsOwnRefusal(t *testing.T) {
 // TestSettingUsedBeforeTheUpgrade follows the advice for a revision that came before the last node was upgraded.
 func TestSettingUsedBeforeTheUpgrade(t *testing.T) {
 	const file = "services: {web: {image: 'web:1', x-jaco-healthcheck: {port: 80, path: /, host: shop.test}}}\n"
-	b := newBench(t).withOldRules()
+	b := newBenchAt(t, cluster.FormatRelease1)
 	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease7})
 	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/compose.yaml": file}), nil)
 	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatNewest})

@@ -20,14 +20,6 @@ import (
 // shortRetention retires evidence after almost every claim.
 var shortRetention = cluster.Retention{Claims: 1, Bytes: 1 << 20, Commits: 1}
 
-// newRetiringBench returns a leader whose log format allows retirement.
-func newRetiringBench(t *testing.T) *bench {
-	t.Helper()
-	b := newBench(t)
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatNewest})
-	return b
-}
-
 // step runs the verifier once.
 func (b *bench) step() error { return b.Verifier.step(b.t.Context()) }
 

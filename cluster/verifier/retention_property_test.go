@@ -92,7 +92,6 @@ func TestRetirementKeepsNodesInAgreement(t *testing.T) {
 
 func checkRetirement(t *testing.T, random *rand.Rand) {
 	leader, gained := environmentBench(t)
-	leader.apply(leader.now, &cluster.SetFormat{Format: cluster.FormatNewest})
 	fleet := &randomFleet{bench: leader, random: random, trust: 2}
 	fleet.pushed(gained)
 	retention := cluster.Retention{Claims: 1 + random.IntN(3), Bytes: 500 << random.IntN(6), Commits: random.IntN(3)}

@@ -15,7 +15,7 @@ import (
 var manyImages = []string{"web:2", "web:3", "web:4", "web:5", "web:6", "web:7"}
 
 func TestRevertToRetiredContent(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	leader.release("web:1")
 	tree := leader.Record().Units["shop"].Active.Tree
 	leader.release(manyImages...)
@@ -34,7 +34,7 @@ func TestRevertToRetiredContent(t *testing.T) {
 
 // The sync found an object in the state, and the leader retired it before the claim was appended.
 func TestRetirementOvertakesAClaim(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	leader.release("web:1")
 	node := leader.follower(t)
 	last := leader.deploy(leader.alice, "news", "web:9")
@@ -57,7 +57,7 @@ func TestRetirementOvertakesAClaim(t *testing.T) {
 }
 
 func TestLeaderRetiresContentInUse(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	leader.release("web:1", "web:2", "web:3")
 	node, checkpoint := leader.follower(t), leader.checkpoint()
 	leader.retireEverything()
@@ -92,7 +92,7 @@ func (b *bench) mustHaveRevisions(images ...string) {
 
 // A backup holds the trust store, a snapshot and the segments, but not the node's object store.
 func TestRestoreWithRetiredContent(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	leader.release("web:1", "web:2")
 	leader.retireEverything()
 	restored := leader.node(t)
@@ -110,7 +110,7 @@ func TestNodeWaitsForSegments(t *testing.T) {
 		"with an old token": func(leader *bench) *bench { return leader.join(t, leader.checkpoint()) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			leader := newRetiringBench(t)
+			leader := newBench(t)
 			leader.release("old:1", "old:2", "old:3", "web:1")
 			node, before := start(leader), leader.state.Read().LastSegment(cluster.EvidenceSegment).Last
 			leader.release(manyImages...)
@@ -132,7 +132,7 @@ func TestNodeWaitsForSegments(t *testing.T) {
 
 // The node has the claims, and lacks only a segment with objects.
 func TestMissingSegmentIsNoRefusal(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	leader.release("web:1")
 	node := leader.follower(t)
 	leader.push(leader.deploy(leader.alice, "shop", "web:2"))
@@ -149,7 +149,7 @@ func TestMissingSegmentIsNoRefusal(t *testing.T) {
 }
 
 func TestRetiredClaimsAreVerified(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	first := leader.release("web:1")[0]
 	node := leader.follower(t)
 	node.fetchFrom(leader)
@@ -165,7 +165,7 @@ func TestRetiredClaimsAreVerified(t *testing.T) {
 }
 
 func TestRetirementHidesNoReplacedLog(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	leader.release("web:1")
 	liar := leader.follower(t)
 	second := leader.release("web:2")[0]
@@ -189,7 +189,7 @@ func TestRetirementHidesNoReplacedLog(t *testing.T) {
 }
 
 func TestClockRecoveryReadsRetiredClaims(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	leader.release("web:1")
 	node := leader.follower(t)
 	leader.now = leader.now.Add(time.Hour)
@@ -204,7 +204,7 @@ func TestClockRecoveryReadsRetiredClaims(t *testing.T) {
 }
 
 func TestOnlyAnUpToDateLeaderRetires(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	leader.release("web:1", "web:2")
 	leader.claim(leader.deploy(leader.mallory, "shop", "evil:1"), nil)
 	if commands, err := leader.Retirements(leader.state.Read(), shortRetention); !errors.Is(err, ErrUnsettled) {
@@ -213,7 +213,7 @@ func TestOnlyAnUpToDateLeaderRetires(t *testing.T) {
 }
 
 func TestRequestTagsOutliveRetirement(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	leader.release("web:1")
 	tagged := leader.commit(leader.alice, map[string]string{"README.md": "tagged"})
 	leader.push(tagged)
@@ -238,7 +238,7 @@ func TestRequestTagsOutliveRetirement(t *testing.T) {
 }
 
 func TestOldHistoryIsReadable(t *testing.T) {
-	b := newRetiringBench(t)
+	b := newBench(t)
 	first := b.release("web:1")[0]
 	b.apply(b.now, &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventConverged, Deployment: "shop", Revision: first}}})
 	b.release(manyImages...)

@@ -13,7 +13,7 @@ func (b *bench) setStatus(s cluster.DeploymentStatus) {
 }
 
 func TestRevisionsInUseAreRetained(t *testing.T) {
-	leader := newRetiringBench(t)
+	leader := newBench(t)
 	absent := leader.follower(t)
 	good := leader.release("good:1", "good:2", "good:3")
 	leader.setStatus(cluster.DeploymentStatus{Name: "shop", Converged: good[2], Releases: good[:1]})

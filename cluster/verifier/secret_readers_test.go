@@ -25,7 +25,7 @@ func (b *bench) databaseSpec() string {
 }
 
 func TestNewReaderKeepsTheSpecOfARelease(t *testing.T) {
-	b := newBench(t).withOldRules()
+	b := newBenchAt(t, cluster.FormatRelease1)
 	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease7})
 	b.push(b.commitSecret("AAAA", "age1a"))
 	first := b.databaseSpec()
@@ -69,7 +69,7 @@ func TestNewReaderKeepsTheSpecOfARelease(t *testing.T) {
 func TestSpecDoesNotDependOnSkippedRevisions(t *testing.T) {
 	specs := map[string]bool{}
 	for _, skips := range []bool{true, false} {
-		b := newRetiringBench(t)
+		b := newBench(t)
 		b.push(b.commitSecret("AAAA", "age1a"))
 		if changed := b.commitSecret("BBBB", "age1a"); !skips {
 			b.push(changed)

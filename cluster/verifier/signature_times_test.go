@@ -30,7 +30,7 @@ func TestBotCannotForbidRollbacks(t *testing.T) {
 		"a held rollback":    {rule: "  - {paths: [deployments/shop/images.env], signers: [alice, bot]}\n", holds: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newRetiringBench(t)
+			b := newBench(t)
 			policy := "version: 2\nroot: {signers: [alice]}\nsigners:\n  alice: {keys: [keys/alice.pub]}\n" +
 				"  bot: {class: bot, keys: [keys/bot.pub]" + test.grant + "}\nrules:\n  - {paths: [\"deployments/**\"]}\n" + test.rule
 			b.push(b.commit(b.alice, map[string]string{"keys/bot.pub": b.mallory.Public, "trust.yaml": policy}))
@@ -55,7 +55,7 @@ func TestBotCannotForbidRollbacks(t *testing.T) {
 }
 
 func TestSignaturesThatEndAHold(t *testing.T) {
-	b := newRetiringBench(t)
+	b := newBench(t)
 	bot := b.mallory
 	b.push(b.commit(b.alice, map[string]string{"keys/bot.pub": bot.Public, "trust.yaml": botPolicy}))
 	commits := b.release("shop:1", "shop:2")

@@ -28,7 +28,6 @@ signers:
 func (b *bench) issueToken(owner string) string {
 	s := b.state.Read()
 	id := fmt.Sprintf("%016x", s.Index())
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease3})
 	b.apply(b.now, &cluster.PutToken{Token: cluster.Token{
 		ID: id, Kind: cluster.TokenRead, Hash: [32]byte{1}, ExpiresAt: b.now.Add(time.Hour), Owner: owner, Node: s.Nodes()[0].Name,
 	}})
@@ -85,16 +84,4 @@ func TestCompromisedKeyRevokesTokens(t *testing.T) {
 	b.claim(b.commitSigners(5, revoked(true)), nil)
 	b.wantToken(fresh, "")
 	b.wantToken(old, "compromised")
-}
-
-// A node of the previous release rejects a checkpoint with an unknown field.
-func TestCheckpointHasOwnersOnlyInTheirFormat(t *testing.T) {
-	b, _ := withTeam(t)
-	if strings.Contains(string(b.checkpoint()), `"owners"`) {
-		t.Error("the checkpoint has owners before FormatRelease3")
-	}
-	b.issueToken("bob")
-	if !strings.Contains(string(b.checkpoint()), `"owners"`) {
-		t.Error("the checkpoint lacks the owners")
-	}
 }

@@ -15,7 +15,6 @@ import (
 // after the tags have expired and a signer was removed.
 func TestTraceCommand(t *testing.T) {
 	b := newBench(t)
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease3})
 	old := b.deploy(b.alice, "shop", "nginx:1")
 	b.claim(old, nil)
 	current := b.deploy(b.alice, "shop", "nginx:2")

@@ -218,7 +218,7 @@ func TestProve(t *testing.T) {
 // TestProveIgnoresRefusedClaims checks that Prove ignores refused claims, even if their commits are
 // signed.
 func TestProveIgnoresRefusedClaims(t *testing.T) {
-	b := newBench(t).withOldRules()
+	b := newBenchAt(t, cluster.FormatRelease1)
 	first := b.deploy(b.alice, "shop", "web:1")
 	b.claim(first, func(c *cluster.Claim) { c.Digest[0]++ })
 	b.claim(first, nil)

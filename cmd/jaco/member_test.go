@@ -319,4 +319,4 @@ func (m *fakeMember) Lines(_ context.Context, r rpc.LogsRequest, each func(rpc.L
 }
 
 // Position implements rpc.Member.
-func (m *fakeMember) Position() rpc.Position { return rpc.Position{} }
+func (m *fakeMember) Position() rpc.Position { return rpc.Position{Rules: signing.RulesNewest} }

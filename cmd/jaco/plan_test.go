@@ -43,19 +43,19 @@ func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 	if in.Units, err = signing.UnitsOfTree(accepted, accepted.Root); err != nil {
 		return nil, err
 	}
-	view := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}
+	view := &verified.View{Claim: 1, Rules: signing.RulesNewest, Deployments: map[string]*verified.Accepted{}}
 	for name, unit := range in.Units {
 		d, err := desired.Compile(signing.NewTreeFS(accepted, unit.Tree), name, "deployments/"+name)
 		if err != nil {
 			return nil, err
 		}
-		view.Deployments[name] = &verified.Accepted{Name: name, Revision: accepted.Root, Claim: 1, Desired: d}
+		view.Deployments[name] = &verified.Accepted{Name: name, Revision: accepted.Root, Claim: 1, Desired: d, Rules: view.Rules}
 	}
 	in.State = &scheduler.Input{ClusterID: "0123456789abcdef", Now: signedlog.Noon, View: view, Nodes: []cluster.Node{
 		{Name: "node-1", State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30},
 		{Name: "node-2", State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30},
 	}}
-	in.State.Format, in.State.Inventories = cluster.FormatRelease2, []cluster.Inventory{{Node: "node-1"}, {Node: "node-2"}}
+	in.State.Format, in.State.Inventories = cluster.FormatNewest, []cluster.Inventory{{Node: "node-1"}, {Node: "node-2"}}
 	for i, node := range in.State.Inventories {
 		in.State.Volumes = append(in.State.Volumes, cluster.Volume{
 			Node: node.Node, DockerName: "jaco_web_data", Deployment: "web", Name: "data", Service: "web", Slot: i + 1,

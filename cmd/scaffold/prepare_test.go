@@ -111,7 +111,7 @@ func (f *fixture) prepare(key *rig.Key) signing.Hash {
 	if s := trust.Signers[0]; s.Name != "alice" || len(s.Keys) != 1 || s.Keys[0].Fingerprint != key.Fingerprint {
 		t.Fatalf("the first signer is %+v, want alice with %s", s, key.Fingerprint)
 	}
-	verdict, err := signing.Verify(src, position, src.Head(), signing.Options{Now: time.Now(), Rules: signing.RulesChanges, Sections: desired.ClusterSections})
+	verdict, err := signing.Verify(src, position, src.Head(), signing.Options{Now: time.Now(), Rules: signing.RulesNewest, Sections: desired.ClusterSections})
 	check(t, err)
 	if verdict.Refusal != nil || len(verdict.Pending) > 0 || !strings.Contains(strings.Join(verdict.Approved, " "), exampleName) {
 		t.Fatalf("the example is not approved: %+v", verdict)

@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackexport"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -129,7 +130,7 @@ func TestExportIgnoresUnapprovedSettings(t *testing.T) {
 	f := newExportFixture(t)
 	f.deploy(map[string]string{"compose.yaml": "services: {web: {image: 'web:1'}}"})
 	f.status.Sync.Accepted = f.commit(map[string]string{"../../cluster.yaml": "networks: ["})
-	result, err := exportClone(t.Context(), f.clone, &f.status, &rpc.Position{}, &f.keys)
+	result, err := exportClone(t.Context(), f.clone, &f.status, &rpc.Position{Rules: signing.RulesNewest}, &f.keys)
 	if err != nil || len(result.Files) == 0 || len(result.LeftOut) > 0 {
 		t.Errorf("the export returns %+v, %v", result, err)
 	}

@@ -24,7 +24,7 @@ func TestReviewOfPullRequest(t *testing.T) {
 	from, _, err := signing.Anchor(head, p.Anchor)
 	check(t, err)
 	from.Environments = []string{"prod", "staging"}
-	options := cluster.VerifyOptions(signing.RulesChanges, time.Now(), "main", []signing.Hash{tag})
+	options := cluster.VerifyOptions(signing.RulesNewest, time.Now(), "main", []signing.Hash{tag})
 	if verdict := rig.Must[*signing.Verdict](t)(signing.Verify(head, from, head.Commit, options)); len(verdict.Pending) != 1 || verdict.Pending[0].Unit != "shop" {
 		t.Errorf("only production should wait: %+v", verdict.Pending)
 	}

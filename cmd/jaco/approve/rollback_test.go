@@ -115,7 +115,7 @@ func TestReviewSaysWhetherARollbackEnds(t *testing.T) {
 func TestReviewKnowsThatAnOldChangeEndsNoRollback(t *testing.T) {
 	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:1', user: bad", "image: 'web:1', user: bad, init: true",
 		"image: 'web:2', user: bad, init: true")
-	r.branch.Node = &rpc.Position{Rules: signing.RulesRelease8}
+	r.branch.Node = &rpc.Position{Rules: signing.RulesNewest}
 	d := &r.status.Deployments[0]
 	d.Revision = commits[0]
 	d.Withdrawn = commits[1]

@@ -65,7 +65,7 @@ func TestRestoreAfterRename(t *testing.T) {
 				Meta: cluster.Meta{ID: "0123456789abcdef", Name: "jaco", CA: []byte("ca"), Anchor: [20]byte{1}, Repo: cluster.Repo{URL: "/srv/fleet.git", Branch: "main"}},
 				Node: cluster.Node{Name: "n1", Address: "10.0.0.1:7000", State: cluster.NodeReady},
 			})
-			apply(&cluster.SetFormat{Format: cluster.FormatRelease3})
+			apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 			apply(&cluster.ReportVolumes{Node: "n1", Volumes: []cluster.VolumeReport{{DockerName: test.live}}, Complete: true})
 			saved := backup.Info{At: noon, Engine: test.saved, Verification: cluster.VerifiedChecked}
 			saved.Name.Deployment, saved.Name.Volume, _ = strings.Cut(test.former, "/")

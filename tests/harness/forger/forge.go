@@ -171,7 +171,8 @@ func approvedBefore(source signing.Source, meta *cluster.Meta, commit signing.Ha
 	if err != nil {
 		return units
 	}
-	verdict, err := signing.Verify(source, anchor, commit, signing.Options{Now: time.Now(), Branch: meta.Repo.Branch})
+	options := cluster.VerifyOptions(signing.RulesNewest, time.Now(), meta.Repo.Branch, nil)
+	verdict, err := signing.Verify(source, anchor, commit, options)
 	if err == nil {
 		maps.Copy(units, verdict.Position.Units)
 	}

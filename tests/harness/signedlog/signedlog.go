@@ -80,10 +80,12 @@ func New(t *testing.T) *Cluster {
 		Meta: cluster.Meta{ID: node.Cluster(), Name: "test", CA: authority.CertificatePEM(), Anchor: anchor, Repo: cluster.Repo{URL: bare, Branch: "main"}},
 		Node: cluster.Node{Name: "node-1", Address: "10.0.0.1:7000", CertificateKey: node.KeyHash(), State: cluster.NodeReady},
 	})
+	apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	apply(&cluster.PutObjects{Objects: AllObjects(t, repo.Dir)})
 	from, _, err := signing.Anchor(objects, anchor)
 	check(t, err)
-	verdict := rig.Must[*signing.Verdict](t)(signing.Verify(objects, from, tip, signing.Options{Now: Noon.Add(3 * time.Second)}))
+	options := cluster.VerifyOptions(signing.RulesNewest, Noon.Add(4*time.Second), "main", nil)
+	verdict := rig.Must[*signing.Verdict](t)(signing.Verify(objects, from, tip, options))
 	if verdict.Refusal != nil {
 		t.Fatalf("the commit is refused: %+v", verdict.Refusal)
 	}

@@ -3,7 +3,7 @@
 // A history has people, a bot, a forge and unsigned commits, under a random trust policy with or
 // without environments and combine_approvals. A node verifies the branch at random points, and its
 // Position passes through JSON each time. Every fifth history runs under signing.RulesChanges, and
-// the others under signing.RulesRelease5. There are two kinds of history:
+// the others under signing.RulesNewest. There are two kinds of history:
 //
 //   - Signers edit, revert, rename, merge, squash, rebase and tag at random, honestly or not.
 //   - A team follows the manual, with several open pull requests. Now and then the forge moves, adds

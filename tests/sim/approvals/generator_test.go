@@ -34,7 +34,7 @@ func rulesOf(number int) signing.Rules {
 	if number%5 == 0 {
 		return signing.RulesChanges
 	}
-	return signing.RulesRelease5
+	return signing.RulesNewest
 }
 
 // runHistory runs the history with the given number. Under rules before RulesChanges, it has neither

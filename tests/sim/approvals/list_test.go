@@ -22,7 +22,7 @@ func TestListCountsLikeSeparateTags(t *testing.T) {
 	}
 	seen := map[string]int{}
 	for number := first; number < first+setting(t, "JACO_HISTORIES", count); number++ {
-		h := playHistory(number, signing.RulesRelease7)
+		h := playHistory(number, signing.RulesNewest)
 		if h.chance(50) { // otherwise the tags arrive together with commits
 			h.node.verify(h.branch)
 		}
@@ -72,7 +72,7 @@ func compareListWithTags(h *history, seen map[string]int) error {
 		}
 		h.rules = signing.RulesRelease6
 		_, err = compareTags(h, list, []signing.Hash{put("unknown", "Approve")})
-		if h.rules = signing.RulesRelease7; err != nil {
+		if h.rules = signing.RulesNewest; err != nil {
 			return fmt.Errorf("under the previous rules: %w", err)
 		}
 	}

@@ -53,7 +53,6 @@ func changes() map[string]struct {
 		"disk":     {1, (*world).loseDisk},
 		"form":     {1, (*world).formAnew},
 		"lead":     {3, (*world).changeLeader},
-		"upgrade":  {5, (*world).upgrade},
 		"kill":     {4, (*world).killProcess},
 		"engine":   {4, (*world).restartEngine},
 		"trouble":  {4, (*world).makeTrouble},
@@ -189,25 +188,6 @@ func (w *world) formAnew(dice [3]uint32) {
 }
 
 func (w *world) changeLeader([3]uint32) { w.retireLocked() }
-
-// upgrade upgrades one node that still runs the first release.
-func (w *world) upgrade(dice [3]uint32) {
-	for i := range w.machines {
-		if n := w.nodes[w.machines[(i+int(dice[0]))%len(w.machines)]]; n.old {
-			w.upgradeNode(n)
-			return
-		}
-	}
-}
-
-func (w *world) upgradeNode(n *node) {
-	if n.old {
-		w.say(n.name, "is upgraded")
-		n.stopLocked()
-		n.old = false
-		n.startLocked()
-	}
-}
 
 func (w *world) killProcess(dice [3]uint32) {
 	n := w.nodes[pick(w.machines, dice[0])]

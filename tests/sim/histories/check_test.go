@@ -87,28 +87,23 @@ func (w *world) mayWriteTogether(c, other *container, volume string, asked time.
 // elsewhere.
 func (w *world) checkEmpty(m *machine, c *container, v *volume, target string) {
 	replica, known := w.cluster.state.Read().Replica(c.Labels[engine.LabelReplica])
-	if !known || v.unrecorded || w.cluster.unaware[replica.ID] {
-		return // unknown replica, or the log format did not record volumes yet
+	if !known {
+		return
 	}
-	// If an older release has already started a renamed deployment on a new volume, that volume is its data.
-	inUse := slices.ContainsFunc(w.machines, func(other *machine) bool {
-		o := other.volumes[v.Name]
-		return o != nil && o.unrecorded && o.writes > 0
-	})
 	var data []string
 	for _, other := range w.machines {
 		if !w.knows(other, min(replica.CreateIndex, v.decided)) {
 			continue
 		}
 		for _, o := range other.volumes {
-			if o.writes == 0 || o.since.After(v.asked) || o.abandoned || o.writer == (slotKey{}) || isEngineNamed(o.Name) && o.under != w.cluster {
-				continue // an anonymous volume can only be attributed through containers of the same cluster
+			if o.writes == 0 || o.since.After(v.asked) || o.abandoned || o.writer == (slotKey{}) {
+				continue
 			}
 			same := o.Name == v.Name
 			if v.target != "" {
 				same = o.writer == slotOf(c) && o.target == target
 			}
-			if same || !inUse && w.isLeft(replica, v.Name, o.Name) {
+			if same || w.isLeft(replica, v.Name, o.Name) {
 				data = append(data, other.name+"/"+o.Name)
 			}
 		}
@@ -135,7 +130,7 @@ func (w *world) assigned(node string, labels map[string]string) uint64 {
 // since written to another copy of the volume.
 func (w *world) checkOld(m *machine, c *container, v *volume, target string) {
 	replica, known := w.cluster.state.Read().Replica(c.Labels[engine.LabelReplica])
-	if !known || v.unrecorded || w.cluster.unaware[replica.ID] || w.isArranged(replica) {
+	if !known || w.isArranged(replica) {
 		return
 	}
 	var newer []string
@@ -270,7 +265,7 @@ func (w *world) restless() string {
 // tellsWhy reports whether a reason is useful. It must be more than progress counts, and a reason
 // about a volume must say where the volume is, or which volume to take over.
 func tellsWhy(reason string) bool {
-	unplaced := strings.HasPrefix(strings.TrimPrefix(reason, "no node: "), "cannot place a replica: ") // older formats add a prefix
+	unplaced := strings.HasPrefix(reason, "cannot place a replica: ")
 	if !strings.Contains(reason, "volume") || unplaced {
 		return !progress.MatchString(reason)
 	}

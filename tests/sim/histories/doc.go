@@ -20,9 +20,6 @@
 //   - After all faults have ended, each service runs or its status explains why not.
 //   - A receipt then names the images that run, and covers no time before their containers started.
 //
-// The checks exclude what the first log format cannot record: replicas and volumes that were
-// created before the log had volume records, and anonymous volumes.
-//
 // JACO_HISTORIES sets the number of histories (default 300), and JACO_HISTORY the number of the
 // first. A single history also prints its log:
 //

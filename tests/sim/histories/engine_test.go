@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -47,9 +46,6 @@ type volume struct {
 	decided uint64
 	asked   time.Time // time of the create request
 	since   time.Time // time of the first write
-	// unrecorded is true if the volume was created before the log recorded volumes. The cluster may
-	// then not know it, or assume that it has data although it is empty.
-	unrecorded bool
 	// abandoned is true if a signed commit gave up the volume's data.
 	abandoned bool
 }
@@ -65,9 +61,6 @@ type stream struct {
 type process struct {
 	*machine
 	ctx context.Context // canceled when the process is killed
-	// old is true for the first release, which let the engine create anonymous volumes for the
-	// mounts that the compose file does not name.
-	old bool
 }
 
 var _ engine.Engine = (*process)(nil)
@@ -233,7 +226,7 @@ func (*process) FindNetwork(context.Context, string) error           { return ni
 func (p *process) EnsureVolume(ctx context.Context, v engine.Volume) error {
 	asked := time.Now()
 	return tell(ctx, p, "make-volume", v.Name, takesRemove, func() error {
-		if p.volumes[v.Name] == nil && (!p.old || v.Labels[engine.LabelTarget] == "") {
+		if p.volumes[v.Name] == nil {
 			made := p.makeLocked(v)
 			made.decided, made.asked = p.w.assigned(p.name, v.Labels), asked
 		}
@@ -243,8 +236,7 @@ func (p *process) EnsureVolume(ctx context.Context, v engine.Volume) error {
 
 func (m *machine) makeLocked(v engine.Volume) *volume {
 	m.w.born++
-	made := &volume{Volume: v, born: m.w.born, asked: time.Now(), target: v.Labels[engine.LabelTarget],
-		unrecorded: m.w.cluster.state.Read().Format() < cluster.FormatRelease2}
+	made := &volume{Volume: v, born: m.w.born, asked: time.Now(), target: v.Labels[engine.LabelTarget]}
 	m.volumes[v.Name] = made
 	m.w.say(m.name, "volume ", v.Name, " is created")
 	return made
@@ -310,12 +302,7 @@ func (p *process) Create(ctx context.Context, spec engine.ContainerSpec) (string
 			if m.Kind != desired.VolumeMount {
 				continue
 			}
-			name := spec.Volumes[m.Volume]
-			if p.old && name == m.Volume { // the compose file does not name this volume
-				name = fmt.Sprintf("%064x", p.w.born+1)
-				p.makeLocked(engine.Volume{Name: name})
-			}
-			c.Mounts = append(c.Mounts, engine.Mount{Volume: name, Target: m.Target, Writable: !m.ReadOnly})
+			c.Mounts = append(c.Mounts, engine.Mount{Volume: spec.Volumes[m.Volume], Target: m.Target, Writable: !m.ReadOnly})
 		}
 		p.addLocked(c)
 		return c.ID, nil
@@ -362,9 +349,6 @@ func (m *machine) runLocked(c *container) {
 			v.wrote, v.under = time.Now(), nil
 			if member := m.w.nodes[m].member; member != nil && member.id == c.Labels[engine.LabelCluster] {
 				v.under = member
-			}
-			if v.target == "" && isEngineNamed(v.Name) {
-				v.target = mount.Target
 			}
 		}
 	}
@@ -422,11 +406,6 @@ func (p *process) Destroy(ctx context.Context, id string) error { return p.Remov
 
 func (m *machine) removeLocked(c *container) {
 	m.endLocked(c, 137)
-	for _, mount := range c.Mounts { // without volume records, only its container links an anonymous volume to a slot
-		if v := m.volumes[mount.Volume]; v != nil && isEngineNamed(v.Name) && m.w.cluster.state.Read().Format() < cluster.FormatRelease2 {
-			v.abandoned = true
-		}
-	}
 	delete(m.containers, c.ID)
 	m.emitLocked(c, engine.ActionDestroy, 0)
 }
@@ -443,8 +422,6 @@ func imageOf(reference string) engine.Image {
 	}
 	return img
 }
-
-func isEngineNamed(name string) bool { return len(name) == 64 }
 
 // Exec implements engine.Engine. No history has post_start commands.
 func (p *process) Exec(context.Context, string, desired.Hook, []string) (status int, output string, err error) {

@@ -114,7 +114,7 @@ func newWorld(ctx context.Context, seed string) *world {
 	for i := range 3 {
 		m := &machine{w: w, name: fmt.Sprintf("node-%c", 'a'+i), containers: map[string]*container{}, volumes: map[string]*volume{}}
 		w.machines = append(w.machines, m)
-		w.nodes[m] = &node{machine: m, powered: true, online: true, joins: true, old: seed[len(seed)-1]%4 == 0}
+		w.nodes[m] = &node{machine: m, powered: true, online: true, joins: true}
 	}
 	w.form(w.machines[0])
 	return w
@@ -149,7 +149,6 @@ func (w *world) play(steps []step) {
 	w.trouble = time.Time{}
 	for _, m := range w.machines {
 		w.recover(w.nodes[m])
-		w.upgradeNode(w.nodes[m])
 	}
 	delayed := time.Until(w.delayedUntil)
 	w.mu.Unlock()

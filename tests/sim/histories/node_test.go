@@ -20,7 +20,6 @@ type node struct {
 	online  bool // connected to the other nodes
 	joins   bool // should join the cluster
 	silent  int  // seconds since the leader's last contact
-	old     bool // runs the first release
 
 	// Persistent data, which a wipe deletes.
 	member   *formed // nil if the node belongs to no cluster
@@ -28,7 +27,6 @@ type node struct {
 	changed  chan struct{}
 	view     *verified.View
 	viewed   chan struct{}
-	planned  uint32 // log format of the state that its scheduler last read
 
 	process context.Context // nil while jacod is not running
 	kill    context.CancelFunc
@@ -61,7 +59,7 @@ func (n *node) startLocked() {
 	n.ready, n.current, n.follows, n.judges = make(chan struct{}), false, false, false
 	n.changed, n.viewed = make(chan struct{}), make(chan struct{})
 	deps := agenttest.Deps()
-	deps.Engine, deps.Ready = &process{n.machine, n.process, n.old}, n.ready
+	deps.Engine, deps.Ready = &process{n.machine, n.process}, n.ready
 	deps.State, deps.Views, deps.Reporter = agentState{n}, nodeViews{n}, reporter{n}
 	deps.Gate, deps.Traffic, deps.Keys = openGate{}, noTraffic{}, noKeys{}
 	deps.Misbehaviour = func(e cluster.Event) {
@@ -206,9 +204,7 @@ var _ scheduler.State = plannerState{}
 func (s plannerState) Read() *cluster.Snapshot {
 	s.n.w.mu.Lock()
 	defer s.n.w.mu.Unlock()
-	snapshot := s.n.stateLocked()
-	s.n.planned = snapshot.Format()
-	return snapshot
+	return s.n.stateLocked()
 }
 
 func (s plannerState) Changed() <-chan struct{} {
@@ -236,17 +232,9 @@ func (v nodeViews) Changed() <-chan struct{} {
 type proposer struct{ n *node }
 
 func (p proposer) Propose(ctx context.Context, command cluster.Command) error {
-	plan, ok := command.(*cluster.ApplyPlan)
-	if !ok {
+	if _, ok := command.(*cluster.ApplyPlan); !ok {
 		return nil // nothing depends on events
 	}
-	p.n.w.mu.Lock()
-	for i := range plan.Create {
-		if p.n.planned < cluster.FormatRelease2 {
-			p.n.w.cluster.unaware[plan.Create[i].ID] = true
-		}
-	}
-	p.n.w.mu.Unlock()
 	return p.n.propose(ctx, command)
 }
 
@@ -266,9 +254,6 @@ func (reporter) BackupChoice(context.Context, *cluster.ReportBackupChoice) error
 func (reporter) Fencing(context.Context, *cluster.ReportFencing) error { return nil }
 
 func (r reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) error {
-	if agentState(r).Read().Format() < cluster.FormatRelease2 {
-		return nil
-	}
 	return r.n.propose(ctx, report)
 }
 

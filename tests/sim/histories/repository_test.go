@@ -147,7 +147,7 @@ func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []verified.GiveU
 			return of[name].Desired
 		}
 	}
-	renaming := claimcheck.Renaming{Before: j.units, After: units, Commit: claim.Commit, Old: desiredOf(before), New: desiredOf(active)}
+	renaming := claimcheck.Renaming{Before: j.units, After: units, Commit: claim.Commit, Rules: signing.RulesNewest, Old: desiredOf(before), New: desiredOf(active)}
 	j.prune = j.prunable(renaming, before, active)
 	j.left = renaming.Left(j.left)
 	for _, g := range giveUps {
@@ -157,6 +157,7 @@ func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []verified.GiveU
 	j.units, j.active = units, active
 	view := &verified.View{
 		Claim: claim.Number, ClaimIndex: claim.Index, Commit: claim.Commit, Deployments: active,
+		Rules: signing.RulesNewest,
 		Prune: j.prune, GiveUps: j.giveUps, Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{}},
 	}
 	for name := range t.removed {
@@ -187,6 +188,7 @@ func renewed(old *verified.Accepted, next *desired.Deployment, refused desired.P
 		previous := a
 		previous.Previous, previous.Invalid = nil, nil
 		a = verified.Accepted{Name: name, Revision: claim.Commit, Claim: claim.Number, ClaimIndex: claim.Index, Desired: next}
+		a.Rules = signing.RulesNewest
 		if previous.Desired != nil {
 			a.Previous = &previous
 		}

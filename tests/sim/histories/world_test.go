@@ -54,7 +54,6 @@ type formed struct {
 	state *cluster.State
 	index uint64
 	*judgement
-	unaware map[string]bool     // replicas that were planned before the log had volumes
 	joined  map[*machine]uint64 // log index at which each machine joined
 	told    map[*machine]uint64 // log index of each machine's first complete volume report
 	leaving map[string]int
@@ -101,7 +100,7 @@ func (w *world) form(first *machine) {
 	w.serial++
 	w.cluster = &formed{
 		id: fmt.Sprintf("%016x", w.serial), state: state, judgement: newJudgement(),
-		unaware: map[string]bool{}, joined: map[*machine]uint64{}, told: map[*machine]uint64{}, leaving: map[string]int{},
+		joined: map[*machine]uint64{}, told: map[*machine]uint64{}, leaving: map[string]int{},
 	}
 	for _, n := range w.nodes {
 		n.stopLocked()
@@ -112,6 +111,7 @@ func (w *world) form(first *machine) {
 	w.must(first.name, &cluster.InitCluster{Meta: cluster.Meta{
 		ID: w.cluster.id, Name: "histories", CA: []byte("authority"), Repo: cluster.Repo{URL: "/fleet", Branch: "main", Owner: first.name}, Anchor: signing.Hash{1},
 	}, Node: w.record(first)})
+	w.must(first.name, &cluster.SetFormat{Format: cluster.FormatNewest})
 	w.nodes[first].becomeLocked()
 	w.pushed = true
 	w.say(first.name, "forms cluster ", w.cluster.id)
@@ -205,23 +205,13 @@ func (w *world) tick() {
 	if w.leader == nil {
 		return
 	}
-	snapshot := w.cluster.state.Read()
-	if !w.anyOld() && snapshot.Format() < cluster.FormatNewest {
-		w.must(w.leader.name, &cluster.SetFormat{Format: cluster.FormatNewest})
-		w.say("leader", "raises the log format")
-	}
-	w.judgeNodesLocked(snapshot)
+	w.judgeNodesLocked(w.cluster.state.Read())
 	for _, m := range w.machines {
 		w.admitLocked(w.nodes[m])
 	}
 	if w.pushed {
 		w.claimLocked()
 	}
-}
-
-// anyOld reports whether a node cannot read the newest format.
-func (w *world) anyOld() bool {
-	return slices.ContainsFunc(w.machines, func(m *machine) bool { return w.nodes[m].old })
 }
 
 func (w *world) retireLocked() {
