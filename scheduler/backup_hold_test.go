@@ -20,7 +20,6 @@ type holdSim struct {
 
 func newHoldSim(t *testing.T) holdSim {
 	m := holdSim{newSim(t, "n1", "n2", "n3"), t}
-	m.volumes.format = cluster.FormatNewest
 	m.view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/backups"}}}
 	m.accept("blog", svc("blog", "v1", 1))
 	m.commit("v1", "v1", "v1")
@@ -107,7 +106,7 @@ func TestBeforeUpdateIgnoresStatelessChanges(t *testing.T) {
 }
 
 func TestBeforeUpdateIgnoresNewPassword(t *testing.T) {
-	for rules, want := range map[signing.Rules]string{signing.RulesRelease6: "v1-db", signing.RulesRelease7: "v2-db"} {
+	for rules, want := range map[signing.Rules]string{signing.RulesRelease6: "v1-db", newestRules: "v2-db"} {
 		m := newHoldSim(t)
 		database := func(password string) desired.Container {
 			c := svc("db", "v1", 1, volume("data")).Container
@@ -211,13 +210,6 @@ func TestBeforeUpdateAboveARollbackFloor(t *testing.T) {
 	}
 	m.result(revision, "")
 	m.expect("after the backup", "v1-blog:1 v1-db:1 v2-web:1")
-}
-
-func TestBeforeUpdateDuringAnUpgrade(t *testing.T) {
-	m := newHoldSim(t)
-	m.commit("v2", "v1", "v1")
-	m.volumes.format = cluster.FormatRelease2
-	m.expectHealth(status.HealthDegraded, "upgrade every node")
 }
 
 // A database that a rollback left on its new image stays on it while the next revision waits.

@@ -101,7 +101,7 @@ func TestUpdatesDoNotDeadlock(t *testing.T) {
 // TestExplicitOrderIsKept checks that an explicit start-first update waits for room and reports
 // why.
 func TestExplicitOrderIsKept(t *testing.T) {
-	m := newLatestSim(t, "n1")
+	m := newSim(t, "n1")
 	given := updates(func(u *desired.Update) { u.OrderGiven = true })
 	m.accept("shop", svc("web", "v1", 1, memory(5*gib)))
 	m.settled(t)
@@ -180,7 +180,7 @@ func TestExchangeElsewhere(t *testing.T) {
 func TestPreviewReservesNothing(t *testing.T) {
 	for name, web := range map[string]desired.Service{"memory": svc("web", "v1", 1, memory(3*gib)), "CPU": svc("web", "v1", 1, cpu(15e8))} {
 		t.Run(name, func(t *testing.T) {
-			m := newLatestSim(t, "n1")
+			m := newSim(t, "n1")
 			deploy := func(deployment string, replicas int, preview *desired.Preview) {
 				t.Helper()
 				web.Replicas = replicas

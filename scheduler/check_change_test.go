@@ -100,17 +100,6 @@ func TestChangedCheckOfUnhealthyReplica(t *testing.T) {
 	}
 }
 
-func TestChangedCheckReplacesReplicasBeforeUpgrade(t *testing.T) {
-	m := newRollbackSim(t, "n1")
-	m.volumes.format = cluster.FormatRelease7
-	m.commit("", svc("web", "v1", 1))
-	m.run()
-	m.commit("", svc("web", "v1", 1, nodeCheck("/a")))
-	if m.run(); m.runs() != "v1-web/a:1" {
-		t.Errorf("%s runs", m.runs())
-	}
-}
-
 func TestChangedCheckDuringSharedFault(t *testing.T) {
 	m := newRollbackSim(t, "n1")
 	m.commit("", svc("web", "v1", 1, volume("data"), nodeCheck("/a")))

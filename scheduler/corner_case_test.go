@@ -67,11 +67,11 @@ func TestStopDependsOnOtherReplicas(t *testing.T) {
 
 // TestPauseStopsPendingReplacement pauses a rollout while a second replacement is starting.
 func TestPauseStopsPendingReplacement(t *testing.T) {
-	m := newOldestSim(t, "n1", "n2", "n3")
+	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3))
 	m.settled(t)
 	m.fate["v2-web"] = hangs
-	m.accept("shop", svc("web", "v2", 3, updates(func(u *desired.Update) { u.Parallelism = 2 })))
+	m.accept("shop", svc("web", "v2", 3, pausesOnFailure, updates(func(u *desired.Update) { u.Parallelism = 2 })))
 	m.settled(t)
 	if n := len(m.replicas); n != 5 {
 		t.Fatalf("%d replicas, want 2 updates in progress", n)
@@ -275,14 +275,14 @@ func TestUnknownSpecHoldsItsPort(t *testing.T) {
 	m.settled(t)
 	m.accept("shop", svc("db", "v1", 1), web("v3"), svc("api", "v1", 1, hostPort(80)))
 	m.settled(t)
-	if got, want := m.services["shop/api"].Reason, "no node: cannot place a replica: 1 node has host port 80/tcp in use"; got != want {
+	if got, want := m.services["shop/api"].Reason, "cannot place a replica: 1 node has host port 80/tcp in use"; got != want {
 		t.Errorf("reason %q, want %q", got, want)
 	}
 }
 
 // TestResumeDoesNotWait checks that a commit that retries a rollout skips the slot's back-off.
 func TestResumeDoesNotWait(t *testing.T) {
-	m := newOldestSim(t, "n1")
+	m := newSim(t, "n1")
 	m.fate["v2-web"] = crashes
 	for range 2 { // there is no spec to fall back to
 		m.accept("shop", svc("web", "v2", 1, stopFirst))

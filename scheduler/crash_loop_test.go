@@ -18,7 +18,7 @@ type crashSim struct {
 }
 
 func newCrashSim(t *testing.T, options ...func(*desired.Service)) crashSim {
-	m := crashSim{newLatestSim(t, "n1"), t}
+	m := crashSim{newSim(t, "n1"), t}
 	m.accept("shop", svc("web", "v1", 1, options...))
 	m.settled(t)
 	return m

@@ -116,12 +116,9 @@ func TestDependentRestartsAfterJob(t *testing.T) {
 func TestDependentDoesNotRestart(t *testing.T) {
 	t.Run("upgrade", func(t *testing.T) {
 		m := newRollbackSim(t, "n1")
-		m.volumes.format = cluster.FormatRelease2
-		for _, version := range []string{"v1", "v2"} {
-			m.commit("", svc("api", version, 1), proxy("v1"))
-			m.run()
-		}
-		m.volumes.format = cluster.FormatRelease3
+		m.commit("", svc("api", "v1", 1), proxy("v1"))
+		m.run()
+		m.services["shop/front"].Dependencies = nil // as release 0.2 stored it
 		m.restarts("v1-front", 2)
 		m.commit("", svc("api", "v3", 1), proxy("v1"))
 		m.restarts("v1-front", 4)

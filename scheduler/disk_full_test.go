@@ -54,7 +54,7 @@ func TestReplicaLeavesFullDisk(t *testing.T) {
 		"stop-first update":  {update: true, changes: []func(*desired.Service){updatesStopFirst}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newLatestSim(t, "n1", "n2", "n3")
+			m := newSim(t, "n1", "n2", "n3")
 			if tt.update {
 				m.accept("shop", svc("web", "v1", 1, tt.changes...))
 				m.settle(50)
@@ -73,7 +73,7 @@ func TestReplicaLeavesFullDisk(t *testing.T) {
 }
 
 func TestReplicaWithDataWaitsOnFullDisk(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.settle(50)
 	home := m.get(t, "shop", "db", 1)
@@ -92,7 +92,7 @@ func TestReplicaWithDataWaitsOnFullDisk(t *testing.T) {
 
 func TestImageThatFitsNowhere(t *testing.T) {
 	nodes := []string{"n1", "n2", "n3", "n4", "n5"}
-	m := newLatestSim(t, nodes...)
+	m := newSim(t, nodes...)
 	m.accept("shop", svc("web", "v1", 1))
 	m.settle(50)
 	old := m.get(t, "shop", "web", 1)
@@ -110,7 +110,7 @@ func TestImageThatFitsNowhere(t *testing.T) {
 }
 
 func TestStopFirstUpdateLeavesFullDisk(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 1, updatesStopFirst))
 	m.settle(50)
 	next := svc("web", "v2", 1, updatesStopFirst)

@@ -288,7 +288,7 @@ func TestDrainedIsUpdated(t *testing.T) {
 
 // TestPause checks that a paused node keeps and restarts its replicas, but gets no new ones.
 func TestPause(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2), svc("db", "v1", 1, volume("data")))
 	m.settled(t)
 	m.setAvailability("n1", desired.NodePause)

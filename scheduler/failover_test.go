@@ -17,7 +17,6 @@ import (
 // and the node that holds its data.
 func newLossSim(t *testing.T, options ...func(*desired.Volume)) (m *sim, holder string) {
 	m = newSim(t, "n1", "n2", "n3")
-	m.volumes.format = cluster.FormatNewest
 	m.view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/backups"}}}
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}, Failover: &desired.VolumeFailover{MaxAge: time.Hour}}
@@ -203,7 +202,6 @@ func TestNoFailover(t *testing.T) {
 		"backup at another target":           {func(m *sim, _ string) { m.backups[0].Target = "nas" }, "has no usable backup"},
 		"the backup failed verification":     {func(m *sim, _ string) { m.backups[0].Unproved = "its check failed" }, "has no usable backup"},
 		"the node has not confirmed fencing": {func(m *sim, lost string) { m.record(lost, "jaco_shop_data").Fenced = false }, "went down before it confirmed x-jaco-failover"},
-		"a node runs an older version":       {func(m *sim, _ string) { m.lowerFormat() }, "not all nodes run a version of jacod that supports it"},
 		"the node is drained":                {func(m *sim, lost string) { m.setAvailability(lost, desired.NodeDrain) }, "failover is suspended while node"},
 		"mass-loss pause":                    {func(m *sim, _ string) { m.pause = m.now.Add(time.Hour) }, "before moving replicas"},
 		"no node fits": {func(m *sim, _ string) {

@@ -17,7 +17,7 @@ import (
 func TestGivenUpCopyStillExists(t *testing.T) {
 	for name, target := range map[string]string{"named": "", "unnamed": "/data"} {
 		t.Run(name, func(t *testing.T) {
-			m := newLatestSim(t, "n1")
+			m := newSim(t, "n1")
 			m.input() // makes the node report its volumes
 			m.found("n1", "jaco_shop_data", "db", 1)
 			v := m.volumes.records["n1/jaco_shop_data"]
@@ -136,17 +136,16 @@ func TestOldGiveUpInNewCluster(t *testing.T) {
 }
 
 // TestGiveUpBeforeNodeWentDown checks that a give-up that was ignored because the copy was in use
-// stays ignored after its node goes down, even without volume records.
+// stays ignored after its node goes down.
 func TestGiveUpBeforeNodeWentDown(t *testing.T) {
 	m := newSim(t, "n1", "n2")
-	m.volumes.format = cluster.FormatRelease1
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.settled(t)
 	m.giveUp("n1", "jaco_shop_data")
 	m.settled(t)
 	m.node("n1", cluster.NodeDown)
 	m.settled(t)
-	if got := m.reasonOf("shop/db"); !strings.HasPrefix(got, "its volume is unavailable: volume jaco_shop_data is on node n1, which is down") {
+	if got := m.reasonOf("shop/db"); !strings.HasPrefix(got, "volume jaco_shop_data is on node n1, which is down") {
 		t.Errorf("replicas at %v, reason %q", m.places(), got)
 	}
 	m.giveUp("n1", "jaco_shop_data")

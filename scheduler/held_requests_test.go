@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -41,15 +42,30 @@ func checkRequestsAreHeld(t *testing.T, action desired.FailureAction, release fa
 			t.Fatal(m.log.String())
 		}
 	}
+	advance := func(r *cluster.Replica) {
+		if r.Service == "web" && r.Phase == cluster.Starting {
+			m.sendReport(r, cluster.ReplicaReport{Ports: cluster.PortState{Reported: true, Open: "80"}})
+		}
+		m.advance(r)
+	}
 	accept("v1")
+	for range 20 {
+		m.plan()
+		for _, id := range m.byAge() {
+			advance(m.replicas[id])
+		}
+	}
 	m.settle(100)
+	if m.statuses["shop"].Converged.IsZero() {
+		t.Fatalf("the first revision did not converge:\n%s", m.log.String())
+	}
 	m.fate["v2-web"] = release
 	accept("v2")
 	for range 60 {
 		m.plan()
 		check()
 		for _, id := range m.byAge() {
-			m.advance(m.replicas[id])
+			advance(m.replicas[id])
 			check()
 		}
 		m.now = m.now.Add(500 * time.Millisecond)

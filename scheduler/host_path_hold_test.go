@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -61,7 +62,6 @@ func TestSwitchToEmptyHostPathIsHeld(t *testing.T) {
 		"another node and version":   {svc("db", "v2", 1, data, mountsAt("/srv/logs", "/logs"), onHost("n1")), "n1", "/srv/db"},
 		"another path":               {svc("db", "v2", 1, mountsAt("/srv/new", "/data"), mountsAt("/srv/logs", "/logs")), "n2", "/srv/new"},
 		"a path inside":              {svc("db", "v2", 1, mountsAt("/srv/db/17", "/data")), "n2", "/srv/db/17"},
-		"another path and target":    {svc("db", "v2", 1, mountsAt("/srv/new", "/var/db"), onHost("n2")), "n2", "/srv/new"},
 		"another path and node":      {svc("db", "v2", 1, mountsAt("/srv/new", "/data"), onHost("n3")), "n3", "/srv/new"},
 		"the old path stays mounted": {svc("db", "v2", 1, mountsAt("/srv/new", "/data"), mountsAt("/srv/db", "/old")), "n2", "/srv/new"},
 		"another name and node":      {svc("pg", "v2", 1, data, onHost("n1")), "n1", "/srv/db"},
@@ -108,6 +108,21 @@ func TestSwitchToEmptyHostPathIsHeld(t *testing.T) {
 	}
 }
 
+// TestSwitchOfHostPathAndTargetIsHeld leaves the old target without a mount, so content in the new path is not enough.
+func TestSwitchOfHostPathAndTargetIsHeld(t *testing.T) {
+	m := newPathSim(t)
+	m.accept("shop", svc("db", "v1", 1, mountsAt("/srv/db", "/data"), onHost("n2")))
+	m.wantPlacement(t, "db@n2")
+	next := svc("db", "v2", 1, mountsAt("/srv/new", "/var/db"), onHost("n2"))
+	m.accept("shop", next)
+	m.wantHold(t, "db@n2", "empty host path /srv/new on node n2", "mv -T /srv/new.new /srv/new")
+	m.paths["n2/srv/new"] = cluster.PathFilled
+	m.wantHold(t, "db@n2", "x-jaco-leave-data: [/data]")
+	leavesDataAt("/data")(&next)
+	m.accept("shop", next)
+	m.wantHealthy(t, "db@n2", next.SpecHash)
+}
+
 func TestHeldServiceRestarts(t *testing.T) {
 	m := newPathSim(t)
 	m.accept("shop", pathDB("v1", onHost("n2")))
@@ -127,9 +142,9 @@ func TestHostPathHoldCoversOtherMoves(t *testing.T) {
 		m := newPathSim(t, "n2/srv/db")
 		m.accept("shop", pathDB("v1"))
 		m.wantPlacement(t, "db@n2")
-		m.accept("shop", svc("db", "v2", 0, writes("/srv/new")))
+		m.accept("shop", svc("db", "v2", 0, mountsAt("/srv/new", "/srv/db")))
 		m.wantPlacement(t, "")
-		m.accept("shop", svc("db", "v2", 1, writes("/srv/new")))
+		m.accept("shop", svc("db", "v2", 1, mountsAt("/srv/new", "/srv/db")))
 		m.wantHold(t, "", "empty host path /srv/new on node n2")
 	})
 	t.Run("the folder is renamed", func(t *testing.T) {
@@ -155,7 +170,7 @@ func TestHostPathHoldCoversOtherMoves(t *testing.T) {
 		m := newPathSim(t, "n2/srv/db", "n2/srv/new")
 		m.accept("shop", svc("db", "v1", 1, mountsAt("/srv/db", "/data")))
 		m.wantPlacement(t, "db@n2")
-		m.accept("shop", svc("db", "v2", 1, mountsAt("/srv/new", "/var/db")))
+		m.accept("shop", svc("db", "v2", 1, mountsAt("/srv/new", "/var/db"), leavesDataAt("/data")))
 		m.wantHealthy(t, "db@n2", "v2-db")
 		delete(m.paths, "n2/srv/db")
 		m.accept("shop", svc("db", "v1", 1, mountsAt("/srv/db", "/data")))
@@ -180,13 +195,17 @@ func TestHostPathHoldCoversOtherMoves(t *testing.T) {
 
 func TestHonestHostPathChangesAreNotHeld(t *testing.T) {
 	m := newPathSim(t, "n2/srv/db", "n2/srv/new")
-	for i, mounts := range [][]string{
-		{"/srv/db"}, {"/srv/db", "/srv/logs"}, {"/srv/db"}, {"/srv/db", "/srv/cache"}, {"/srv/new", "/srv/cache"}, {"/srv/new", "/srv/cache", "/srv/tmp"},
+	original := mountsAt("/srv/db", "/data")
+	copied := mountsAt("/srv/new", "/data")
+	for i, changes := range [][]func(*desired.Service){
+		{original},
+		{original, writes("/srv/logs")},
+		{original, leavesDataAt("/srv/logs")},
+		{original, writes("/srv/cache")},
+		{copied, writes("/srv/cache")},
+		{copied, writes("/srv/cache"), writes("/srv/tmp")},
 	} {
-		db := svc("db", "v"+string(rune('1'+i)), 1, stopFirst)
-		for _, path := range mounts {
-			writes(path)(&db)
-		}
+		db := svc("db", fmt.Sprint("v", i+1), 1, changes...)
 		m.accept("shop", db)
 		m.wantHealthy(t, "db@n2", db.SpecHash)
 	}

@@ -35,7 +35,7 @@ func onHost(node string) func(*desired.Service) { return constraint("node.hostna
 // newPathSim returns a cluster of the nodes n1, n2 and n3. The arguments are the paths that have
 // content, such as "n2/srv/db".
 func newPathSim(t failer, filled ...string) *sim {
-	m := newLatestSim(t, "n1", "n2", "n3")
+	m := newSim(t, "n1", "n2", "n3")
 	m.paths = map[string]cluster.PathContent{}
 	for _, key := range filled {
 		m.paths[key] = cluster.PathFilled
@@ -45,9 +45,6 @@ func newPathSim(t failer, filled ...string) *sim {
 
 // checkPaths makes each Ready node report the writable host paths of the view, as its agent would.
 func (m *sim) checkPaths() {
-	if m.volumes.format < cluster.FormatRelease4 {
-		return
-	}
 	wanted := map[string]bool{}
 	for _, a := range m.view.Deployments {
 		for d := range a.Revisions() {
@@ -447,24 +444,26 @@ func TestExemptHostPaths(t *testing.T) {
 	})
 }
 
-// An earlier version has spread the services. The scheduler of that version ignored host paths, as this
-// one ignores shared paths.
+// Release 0.3 has spread the services. Its scheduler ignored host paths, as this one ignores shared paths.
 func TestUpgradeKeepsServicesWithHostPaths(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatRelease3, cluster.FormatRelease4} {
-		m := newPathSim(t)
-		m.volumes.format, m.view.Cluster.SharedPaths = cluster.FormatRelease3, []string{"/srv"}
-		m.accept("shop", svc("app", "v1", 2, writes("/srv/app")), svc("backup", "v1", 1, reads("/srv/app")), svc("worker", "v1", 1, writes("/srv/app/tmp")))
-		const spread = "app@n1 app@n2 backup@n3 worker@n1"
-		m.wantPlacement(t, spread)
-		created := len(m.created)
-		m.volumes.format, m.view.Cluster.SharedPaths = format, nil
-		if m.wantPlacement(t, spread); len(m.created) != created || Health(m.input())[0].State != status.HealthHealthy {
-			t.Errorf("format %d: the upgrade disturbed the services:\n%s", format, m.log.String())
-		}
-		m.setAvailability("n2", desired.NodeDrain)
-		m.accept("shop", svc("app", "v2", 2, writes("/srv/app")), svc("worker", "v2", 1, writes("/srv/app/tmp")))
-		m.wantPlacement(t, "app@n1 app@n2 worker@n1")
+	m := newPathSim(t)
+	m.view.Cluster.SharedPaths = []string{"/srv"}
+	m.accept("shop", svc("app", "v1", 2, writes("/srv/app")), svc("backup", "v1", 1, reads("/srv/app")),
+		svc("worker", "v1", 1, writes("/srv/app/tmp")))
+	const spread = "app@n1 app@n2 backup@n3 worker@n1"
+	m.wantPlacement(t, spread)
+	if paths := m.state.Read().HostPaths(); len(paths) > 0 {
+		t.Fatalf("the state has records that release 0.3 did not store: %+v", paths)
 	}
+	created := len(m.created)
+	m.view.Cluster.SharedPaths = nil
+	m.wantPlacement(t, spread)
+	if len(m.created) != created || Health(m.input())[0].State != status.HealthHealthy {
+		t.Errorf("the upgrade disturbed the services:\n%s", m.log.String())
+	}
+	m.setAvailability("n2", desired.NodeDrain)
+	m.accept("shop", svc("app", "v2", 2, writes("/srv/app")), svc("worker", "v2", 1, writes("/srv/app/tmp")))
+	m.wantPlacement(t, "app@n1 app@n2 worker@n1")
 }
 
 func TestHostPathMissingOnReplacedNode(t *testing.T) {
@@ -530,7 +529,9 @@ func TestHostPathsStayOnOneNode(t *testing.T) {
 			m.node(node, cluster.NodeReady)
 		}
 		for _, name := range slices.Sorted(maps.Keys(m.view.Deployments)) {
-			m.accept(name, svc("backup", "last", 1, reads("/srv")), svc("db", "last", 1, writes("/srv/db")))
+			db := svc("db", "last", 1, writes("/srv/db"))
+			db.ShareWrites = []string{"/srv/db"}
+			m.accept(name, svc("backup", "last", 1, reads("/srv")), db)
 		}
 		want := strings.Repeat("backup@"+home+" ", len(m.view.Deployments)) + strings.Repeat("db@"+home+" ", len(m.view.Deployments))
 		if got := m.settledReplicas(); home != "" && got != strings.TrimSpace(want) {

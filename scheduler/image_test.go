@@ -18,11 +18,11 @@ import (
 // TestOldReplicaRunsUntilImageIsPulled checks that in a stop-first update the old replica runs
 // until its node has the new image, and keeps running if the image never arrives.
 func TestOldReplicaRunsUntilImageIsPulled(t *testing.T) {
-	m := newOldestSim(t, "n1")
+	m := newSim(t, "n1")
 	m.accept("shop", svc("db", "v1", 1, stopFirst), svc("web", "v1", 1))
 	m.settled(t)
 	old := m.get(t, "shop", "db", 1).ID
-	m.accept("shop", svc("db", "v2", 1, stopFirst), svc("web", "v1", 1))
+	m.accept("shop", svc("db", "v2", 1, stopFirst, pausesOnFailure), svc("web", "v1", 1))
 	for _, test := range []struct {
 		heard map[string]*liveness.PrefetchStatus
 		says  string // the expected reason; "" if the old replica stops
@@ -84,7 +84,6 @@ func TestNodeThatRefusedRevision(t *testing.T) {
 // image.
 func TestImageThatDoesNotExist(t *testing.T) {
 	m := newSim(t, "n1")
-	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("db", "v1", 1, stopFirst))
 	m.settled(t)
 	old := m.get(t, "shop", "db", 1).ID

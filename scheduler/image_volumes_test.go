@@ -132,7 +132,6 @@ func TestVolumeMoveWaitsForImageCheck(t *testing.T) {
 	m.moveData(t, d, "n1", dbService("v1"))
 	m.accept("shop", dbService("v2"))
 	m.options("shop", desired.Volume{Name: "data", Node: "n2"})
-	m.view.Deployments["shop"].Rules = signing.RulesRelease7
 	for _, step := range []struct{ inspected, want string }{{"another spec", "db@n1"}, {"v2-db", "db@n2"}} {
 		m.reportVolumes(step.inspected, "/data", "/data")
 		if err := m.settleData(d); err != nil {
@@ -173,7 +172,7 @@ func TestChangeOfDataDirectory(t *testing.T) {
 				leavesDataAt("/data")(&next)
 			}
 			m.commit("", next)
-			m.view.Deployments["shop"].Rules = cmp.Or(test.rules, signing.RulesRelease8)
+			m.view.Deployments["shop"].Rules = cmp.Or(test.rules, m.view.Rules)
 			m.reportVolumes("v2-db", "/data", "/data")
 			for id, report := range m.images["n1"].Volumes {
 				report.OldData = test.oldImage

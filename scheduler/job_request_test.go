@@ -102,7 +102,6 @@ func TestOnDemandLost(t *testing.T) {
 // block later requests.
 func TestOnDemandLostInRecovery(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, onDemand))
-	m.must(&cluster.SetFormat{Format: cluster.FormatRelease4})
 	m.takes = 2 * time.Minute
 	m.requestRun()
 	m.elapse(30 * time.Second)

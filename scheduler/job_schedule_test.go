@@ -39,7 +39,6 @@ type jobSim struct {
 
 func newJobSim(t *testing.T, services ...desired.Service) *jobSim {
 	m := &jobSim{sim: newSim(t, "n1", "n2", "n3"), t: t, began: map[string]time.Time{}}
-	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", services...)
 	return m
 }
@@ -235,21 +234,6 @@ func TestScheduleFailed(t *testing.T) {
 	if h := Health(m.input())[0]; h.State != status.HealthHealthy || !slices.Equal(m.eventLog, []string{"job-failed"}) {
 		t.Errorf("health %+v, events %v", h, m.eventLog)
 	}
-}
-
-// TestScheduleFormat checks that no schedule fields are written before the log format supports
-// them.
-func TestScheduleFormat(t *testing.T) {
-	m := newJobSim(t, svc("backup", "v1", 1, every("* * * * *")), svc("web", "v1", 1))
-	m.volumes.format = cluster.FormatRelease1
-	m.elapse(5 * time.Minute)
-	if rec := m.services["shop/backup"]; !rec.Decided.IsZero() || rec.Schedule != "" || !strings.Contains(rec.Reason, "all nodes run a version") {
-		t.Errorf("recorded %+v", rec)
-	}
-	m.want("in an older format")
-	m.volumes.format = cluster.FormatNewest
-	m.elapse(90 * time.Second)
-	m.want("in the newest format", "12:06")
 }
 
 func TestSchedulesOff(t *testing.T) {

@@ -31,7 +31,6 @@ func (m *sim) startsOf(spec string) int {
 // failed migration must change nothing else. Each rollback runs the previous migration again.
 func TestJobGate(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
-	m.volumes.format = cluster.FormatNewest
 	migrate := func(version string) desired.Service { return svc("migrate", version, 1, job) }
 	web := func(version string) desired.Service {
 		return svc("web", version, 3, needs("migrate", desired.Completed))

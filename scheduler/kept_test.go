@@ -22,9 +22,7 @@ type rollbackSim struct {
 }
 
 func newRollbackSim(t failer, nodes ...string) *rollbackSim {
-	m := &rollbackSim{sim: newSim(t, nodes...), t: t}
-	m.volumes.format = cluster.FormatNewest
-	return m
+	return &rollbackSim{sim: newSim(t, nodes...), t: t}
 }
 
 // commit accepts a revision in which the volume "data" is the engine's volume of the given name,
@@ -47,7 +45,7 @@ func (m *rollbackSim) commit(engine string, services ...desired.Service) signing
 	if engine != "" {
 		a.Desired.Volumes[0].Restore = &desired.VolumeRestore{At: epoch}
 	}
-	a.Rules, a.RequestedAt = cluster.RulesOf(m.volumes.format), m.now
+	a.RequestedAt = m.now
 	m.dropUnusedRevisions(a)
 	return revision
 }
@@ -349,33 +347,18 @@ func TestLaterFailureReturnsToKeptSpec(t *testing.T) {
 }
 
 func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
-	t.Run("the trust policy rejects the old revision", func(t *testing.T) {
-		m := newShop(t)
-		m.commit("restored", dbService("v1"), frontend("v2"))
-		m.run()
-		m.fate["v3-db@restored"] = turnsUnhealthy
-		last := m.commit("restored", dbService("v3"), frontend("v1"))
-		m.view.Deployments["shop"].Previous.NoReturn = "the old revision's signer is revoked"
-		m.run()
-		m.wantStarts("v1-db", 1)
-		m.wantStatus("rollout paused")
-		if m.statuses["shop"].RolledBack == last {
-			t.Error("the revision was rolled back")
-		}
-	})
-	t.Run("an older node cannot read the record", func(t *testing.T) {
-		m := newRollbackSim(t, "n1")
-		m.volumes.format = cluster.FormatRelease2
-		m.commit("", dbService("v1"), frontend("v1"))
-		m.run()
-		m.fate["v2-web"] = exitsAfterStart
-		m.commit("", dbService("v2"), frontend("v2"))
-		m.run()
-		m.wantRunning("v1-web:1 v2-db:1")
-		if st := m.statuses["shop"]; !st.RolledBack.IsZero() || st.Kept != nil {
-			t.Errorf("recorded %+v", st)
-		}
-	})
+	m := newShop(t)
+	m.commit("restored", dbService("v1"), frontend("v2"))
+	m.run()
+	m.fate["v3-db@restored"] = turnsUnhealthy
+	last := m.commit("restored", dbService("v3"), frontend("v1"))
+	m.view.Deployments["shop"].Previous.NoReturn = "the old revision's signer is revoked"
+	m.run()
+	m.wantStarts("v1-db", 1)
+	m.wantStatus("rollout paused")
+	if m.statuses["shop"].RolledBack == last {
+		t.Error("the revision was rolled back")
+	}
 }
 
 func TestKeptSpecOutlastsFailures(t *testing.T) {

@@ -99,7 +99,6 @@ func TestLimitsHoldThroughRollouts(t *testing.T) {
 		for _, f := range []fate{"", crashes, turnsUnhealthy, exitsAfterStart, hangs} {
 			t.Run(name+" "+string(f), func(t *testing.T) {
 				m := newSim(t, "n1", "n2", "n3", "n4")
-				m.volumes.format = cluster.FormatNewest
 				for i, replicas := range []int{3, 3, 5, 2, 4} {
 					version := string(rune('a' + i))
 					m.accept("shop", svc("web", version, replicas, shape))

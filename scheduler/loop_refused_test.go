@@ -28,13 +28,9 @@ func TestRefusedPlanBlocksOnlyItsDeployment(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newFakeLog(t)
-				for _, c := range []cluster.Command{
-					&cluster.SetFormat{Format: cluster.FormatRelease3},
-					&cluster.ReportVolumes{Node: "n1", Complete: true, Volumes: []cluster.VolumeReport{{DockerName: shopData}}},
-				} {
-					if err := l.apply(c); err != nil {
-						t.Fatal(err)
-					}
+				report := &cluster.ReportVolumes{Node: "n1", Complete: true, Volumes: []cluster.VolumeReport{{DockerName: shopData}}}
+				if err := l.apply(report); err != nil {
+					t.Fatal(err)
 				}
 				viewWith := func(shop ...func(*desired.Service)) *verified.View {
 					m := newSim(t)

@@ -37,16 +37,22 @@ func newFakeLog(t *testing.T) *fakeLog {
 	if err := l.apply(&cluster.InitCluster{Meta: meta, Node: node}); err != nil {
 		t.Fatal(err)
 	}
+	if err := l.apply(&cluster.SetFormat{Format: cluster.FormatNewest}); err != nil {
+		t.Fatal(err)
+	}
 	l.joinMesh(t, "n1")
 	return l
 }
 
-// joinMesh simulates the report of a node's edge, and gives the node a block.
+// joinMesh simulates the first reports of a node's agent and edge, and gives the node a block.
 func (l *fakeLog) joinMesh(t *testing.T, node string) {
 	t.Helper()
 	s := l.state.Read()
 	if _, known := s.MeshNode(node); known {
 		return
+	}
+	if err := l.apply(&cluster.ReportVolumes{Node: node, Complete: true}); err != nil {
+		t.Fatal(err)
 	}
 	report := &cluster.ReportMesh{Node: node, PublicKey: sha256.Sum256([]byte(node)), Port: 51820, Mode: "kernel"}
 	if err := l.apply(report); err != nil {

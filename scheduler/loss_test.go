@@ -16,7 +16,7 @@ import (
 // pause, and that replicas move once it ends.
 func TestMassLoss(t *testing.T) {
 	lose := func(t *testing.T) *sim {
-		m := newLatestSim(t, "n1", "n2", "n3")
+		m := newSim(t, "n1", "n2", "n3")
 		m.accept("shop", svc("web", "v1", 3), svc("db", "v1", 3, volume("data")))
 		m.accept("blog", svc("web", "v1", 1, constraint("node.hostname", true, "n1")))
 		m.settled(t)
@@ -190,7 +190,7 @@ func (m *sim) serving(t *rapid.T, died map[int]bool) int {
 // TestRolloutWithoutRoom checks that a rollout ends even if one slot cannot be placed, and that the
 // slot gets the new spec once it can.
 func TestRolloutWithoutRoom(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2", "n3")
+	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3, hostPort(80)))
 	m.settled(t)
 	m.node("n3", cluster.NodeDown)
@@ -215,13 +215,13 @@ func TestRolloutWithoutRoom(t *testing.T) {
 // TestUnprovenRolloutStaysOpen checks that a rollout is not done while no replica of its spec has
 // started.
 func TestUnprovenRolloutStaysOpen(t *testing.T) {
-	m := newOldestSim(t, "n1")
+	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	m.node("n1", cluster.NodeDown)
-	m.accept("shop", svc("web", "v2", 1))
+	m.accept("shop", svc("web", "v2", 1, pausesOnFailure))
 	m.settled(t)
-	if s := m.services["shop/web"]; s.Rollout.State != cluster.RolloutProgressing || s.Reason != "no node: cannot place a replica: 1 node is Down" {
+	if s := m.services["shop/web"]; s.Rollout.State != cluster.RolloutProgressing || s.Reason != "cannot place a replica: 1 node is Down" {
 		t.Fatalf("%+v", s)
 	}
 	m.fate["v2-web"] = crashes
@@ -311,7 +311,7 @@ func TestStopOnDownNode(t *testing.T) {
 
 // TestHealthOfLoss checks the reported health at each stage of a node loss.
 func TestHealthOfLoss(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	byHost := func(name string) func(*desired.Service) { return constraint("node.hostname", true, name) }
 	m.accept("all", svc("db", "v1", 1, volume("data"), byHost("n2")))
 	m.accept("some", svc("db", "v1", 1, volume("data"), byHost("n2")), svc("web", "v1", 1, byHost("n1")))

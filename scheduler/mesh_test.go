@@ -82,7 +82,7 @@ func TestSlicesWithReplicas(t *testing.T) {
 
 // TestOutsideMesh checks that a node without an edge gets only replicas that need no mesh network.
 func TestOutsideMesh(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.mesh.out = map[string]bool{"n1": true, "n2": true}
 	m.accept("host", svc("host", "v1", 1, networks()))
 	m.accept("lan", svc("lan", "v1", 1, networks("lan")))
@@ -116,7 +116,7 @@ func TestOutsideMesh(t *testing.T) {
 // TestPoolUsedUp checks that a service reports a lack of addresses, and is placed on a node that
 // still has some.
 func TestPoolUsedUp(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.mesh.pool, m.mesh.bare = netip.MustParsePrefix("10.99.0.0/20"), true
 	m.accept("shop", svc("web", "v1", 2))
 	m.settle(100)
@@ -137,7 +137,7 @@ func TestPoolUsedUp(t *testing.T) {
 // TestNodeUsedUp checks that a node gets no slice if it has space for only one of a replica's two
 // networks.
 func TestNodeUsedUp(t *testing.T) {
-	m := newLatestSim(t, "n1")
+	m := newSim(t, "n1")
 	m.mesh.pool = netip.MustParsePrefix("10.99.0.0/20")
 	var crowd []desired.Service
 	var names []string
@@ -331,7 +331,7 @@ func TestUnknownReplicaKeepsNetworks(t *testing.T) {
 // TestAddressesForRunningReplicas checks that replicas that predate the mesh get addresses without
 // being replaced, and that their service reports if none are left.
 func TestAddressesForRunningReplicas(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 4))
 	m.settle(100)
 	m.mesh.slices = nil

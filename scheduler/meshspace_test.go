@@ -41,7 +41,7 @@ func TestBlocksBeforeAnyClaim(t *testing.T) {
 	m.accept("shop", svc("web", "v1", 2))
 	m.settle(100)
 	slices := len(m.mesh.slices)
-	m.view = &verified.View{Deployments: map[string]*verified.Accepted{}}
+	m.view = &verified.View{Rules: m.view.Rules, Deployments: map[string]*verified.Accepted{}}
 	m.join("n3")
 	r := m.plan()
 	wantGiven(t, "without a view of deployments", r.Plan, "10.64.32.0/20 for n3")

@@ -298,19 +298,18 @@ func TestRestartWaitsForGateToRunAgain(t *testing.T) {
 func TestUpgradeAndMoveRunNoGate(t *testing.T) {
 	m, data := newDataSim(t, "n1", "n2")
 	m.fate["v1-migrate"] = succeedsF
-	for _, step := range []struct {
-		format uint32
-		node   string
-	}{{cluster.FormatRelease2, "n1"}, {cluster.FormatRelease3, "n1"}, {cluster.FormatRelease3, "n2"}} {
-		m.volumes.format = step.format
+	for step, node := range []string{"n1", "n1", "n2"} {
+		if step == 1 {
+			m.services["shop/migrate"].GateData = nil // as release 0.2 stored it
+		}
 		m.accept("shop", dbService("v1"), gateService("v1"), gated("v1"))
-		m.options("shop", desired.Volume{Name: "data", Node: step.node})
+		m.options("shop", desired.Volume{Name: "data", Node: node})
 		if err := m.settleData(data); err != nil {
 			t.Fatal(err)
 		}
-		recorded := m.services["shop/migrate"].GateData != nil
-		if m.startsOf("v1-migrate") != 1 || m.get(t, "shop", "db", 1).Node != step.node || recorded != (step.format == cluster.FormatRelease3) {
-			t.Fatalf("%+v: created %v, recorded %+v", step, m.created, m.services["shop/migrate"])
+		gate := m.services["shop/migrate"]
+		if m.startsOf("v1-migrate") != 1 || m.get(t, "shop", "db", 1).Node != node || gate.GateData == nil {
+			t.Fatalf("step %d: created %v, recorded %+v", step, m.created, gate)
 		}
 	}
 }

@@ -30,10 +30,13 @@ func TestNewReplicasAreMonitored(t *testing.T) {
 		{"from zero replicas to one", []desired.Service{svc("app", "v1", 0, noCheck)}, []desired.Service{svc("app", "v2", 1, noCheck)}, "v2-app", 0, "did not stay up for 5s in 3 attempts: panic: out of luck"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			m := newOldestSim(t, "n1", "n2")
+			m := newSim(t, "n1", "n2")
 			if test.before != nil {
 				m.accept("shop", test.before...)
 				m.settled(t)
+			}
+			for i := range test.after {
+				pausesOnFailure(&test.after[i])
 			}
 			rev := m.accept("shop", test.after...)
 			degraded := 0

@@ -34,7 +34,7 @@ func TestNamesDoNotMatter(t *testing.T) {
 	} {
 		for _, names := range nameOrders {
 			t.Run(fmt.Sprint(title, names), func(t *testing.T) {
-				m := newLatestSim(t, "n1", "n2", "n3")
+				m := newSim(t, "n1", "n2", "n3")
 				for _, version := range []string{"v1", "v2"} {
 					revision := m.accept("shop", services(names[0], names[1], names[2], version)...)
 					m.settled(t)
@@ -51,7 +51,7 @@ func TestNamesDoNotMatter(t *testing.T) {
 // the node of a second service, which shares another volume with the first.
 func TestSharedVolumeFollowsNamedNode(t *testing.T) {
 	for _, name := range []string{"a", "z"} {
-		m := newLatestSim(t, "n1", "n2", "n3")
+		m := newSim(t, "n1", "n2", "n3")
 		m.accept("shop", svc(name, "v1", 1, volume("one")), svc("db", "v1", 1, volume("one"), volume("two")))
 		m.options("shop", desired.Volume{Name: "two", Node: "n3"})
 		m.settled(t)

@@ -157,7 +157,7 @@ func TestNodeStates(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			m := newLatestSim(t, "n1", "n2", "n3")
+			m := newSim(t, "n1", "n2", "n3")
 			kinds := []func(*desired.Service){}
 			if tt.kind != nil {
 				kinds = append(kinds, tt.kind)
@@ -351,7 +351,7 @@ func TestRetiredOnDownNode(t *testing.T) {
 // TestGlobalFollowsNodes checks that a global service has one replica on each available node, and
 // waits for an unavailable node only if it has data there.
 func TestGlobalFollowsNodes(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2", "n3")
+	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("log", "v1", 0, global))
 	m.accept("metrics", svc("store", "v1", 0, global, volume("data")))
 	m.settled(t)

@@ -113,7 +113,7 @@ func TestConversionWaitsWhileTheOldServiceRuns(t *testing.T) {
 		"another writer": {
 			from: "/srv/db", want: "files/browser still writes there",
 			block: func(m *sim) { m.accept("files", svc("browser", "rw", 1, writes("/srv"))); m.settledReplicas() },
-			clear: func(m *sim) { m.accept("files", svc("browser", "ro", 1, reads("/srv"))) },
+			clear: func(m *sim) { m.accept("files", svc("browser", "ro", 1, reads("/srv"), leavesDataAt("/srv"))) },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

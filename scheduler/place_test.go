@@ -174,7 +174,7 @@ func TestFilters(t *testing.T) {
 func testPlace(t *testing.T, tests []placement) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			m := newLatestSim(t, "n1", "n2", "n3")
+			m := newSim(t, "n1", "n2", "n3")
 			if tt.setup != nil {
 				tt.setup(m)
 			}
@@ -243,7 +243,7 @@ func TestNotReadyMovesNothing(t *testing.T) {
 // TestVolumeStays checks that a slot stays on the node of its data, even after the node loses the
 // label that it was placed by.
 func TestVolumeStays(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.label("n2", "disk", "big")
 	byLabel := constraint("node.labels.disk", true, "big")
 	m.accept("shop", svc("db", "v1", 1, volume("data"), byLabel))
@@ -270,7 +270,7 @@ func TestVolumeStays(t *testing.T) {
 // TestStopFirstChecksCapacity checks that the old replica is stopped only if its replacement
 // will fit, counting the resources that it frees.
 func TestStopFirstChecksCapacity(t *testing.T) {
-	m := newLatestSim(t, "n1")
+	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1, stopFirst, memory(6*gib)))
 	m.settled(t)
 	m.accept("shop", svc("web", "v2", 1, stopFirst, memory(9*gib)))

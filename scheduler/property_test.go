@@ -137,7 +137,6 @@ func (w *world) actions() map[string]func(*rapid.T) {
 				w.fate[r.SpecHash] = rapid.SampledFrom([]fate{crashes, turnsUnhealthy, hangs, exitsAfterStart, rejected}).Draw(t, "fate")
 			}
 		},
-		"upgrade": func(*rapid.T) { w.volumes.format = max(w.volumes.format+1, cluster.FormatRelease2) },
 		"wipe": func(t *rapid.T) {
 			name := rapid.SampledFrom(slices.Sorted(maps.Keys(w.nodes))).Draw(t, "node")
 			w.volumes.wipe(name)
@@ -210,7 +209,7 @@ func (w *world) checkEnds(t *rapid.T, first Result) {
 		if again.Plan == nil || len(again.Plan.Stop)+len(again.Plan.Create)+len(again.Plan.Lose) == 0 {
 			return
 		}
-		if len(w.volumes.records) == 0 && w.volumes.format >= cluster.FormatRelease2 && len(first.Plan.Deployments) == 0 && !w.followsWhatStays(again.Plan) { // a rollback starts only with the next plan
+		if len(w.volumes.records) == 0 && len(first.Plan.Deployments) == 0 && !w.followsWhatStays(again.Plan) { // a rollback starts only with the next plan
 			t.Fatalf("one plan was not enough:\n%s\nthe next plan is:\n%s", first, again)
 		}
 		if err := w.apply(again.Plan); err != nil {
@@ -358,7 +357,6 @@ func TestRandomActionsConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := []string{"n1", "n2", "n3", "n4"}
 		w := &world{sim: newSim(t, names[:rapid.IntRange(1, 4).Draw(t, "nodes")]...), surge: map[string]int{}}
-		w.volumes.format = rapid.SampledFrom([]uint32{cluster.FormatRelease1, cluster.FormatRelease2, cluster.FormatNewest}).Draw(t, "format")
 		t.Repeat(w.actions())
 
 		clear(w.fate)

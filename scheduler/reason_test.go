@@ -143,7 +143,7 @@ func (m *sim) reword() {
 	}
 }
 
-// TestDecisionsIgnoreWording checks that only typed fields count from FormatRelease3 on.
+// TestDecisionsIgnoreWording checks that only the typed fields of a record count.
 func TestDecisionsIgnoreWording(t *testing.T) {
 	type decisions struct {
 		Health []DeploymentHealth
@@ -157,7 +157,6 @@ func TestDecisionsIgnoreWording(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run := func(change func(*sim)) decisions {
 				m := newSim(t, "n1", "n2", "n3")
-				m.volumes.format = cluster.FormatRelease3
 				tt.setUp(t, m)
 				if got := m.services["shop/web"].ReasonCode; got != tt.code {
 					t.Errorf("recorded code %q, want %q", got, tt.code)
@@ -176,57 +175,78 @@ func TestDecisionsIgnoreWording(t *testing.T) {
 	}
 }
 
-// TestRaisingFormatKeepsMeaning checks that records without typed fields keep their meaning. The
-// new format may cause one plan, which only drops the legacy prefixes from the reasons.
-func TestRaisingFormatKeepsMeaning(t *testing.T) {
+// removeTypedFields rewrites the records as release 0.2 stored them, with all facts in their sentences.
+func (m *sim) removeTypedFields() {
+	prefixes := map[cluster.ServiceReason]string{
+		cluster.ServiceNoNode:            "no node: ",
+		cluster.ServiceNoAddress:         "no address: ",
+		cluster.ServiceVolumeUnavailable: "its volume is unavailable: ",
+		cluster.ServiceVolumeMoving:      "moves its volume to another node: ",
+		cluster.ServiceVolumeStuck:       "cannot move its volume to another node: ",
+		cluster.ServiceRunFailed:         "failed: the run of a job: ",
+		cluster.ServiceRunSkipped:        "left out the run of a job: ",
+	}
+	for _, s := range m.services {
+		s.Reason = prefixes[s.ReasonCode] + s.Reason
+		s.ReasonCode = ""
+		s.Rollout.Reason = strings.Replace(s.Rollout.Reason, " is moving from ", " moves from ", 1)
+		s.Rollout.SlotMove = cluster.SlotMove{}
+	}
+	for _, d := range m.statuses {
+		d.FailedService = ""
+	}
+}
+
+// TestOldRecordsKeepTheirMeaning checks records without typed fields. They may cause one plan, which only
+// drops the legacy prefixes from the reasons.
+func TestOldRecordsKeepTheirMeaning(t *testing.T) {
 	for name, tt := range reasonScenarios {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3")
-			m.volumes.format = cluster.FormatRelease2
 			tt.setUp(t, m)
-			was, before := *m.services["shop/web"], Health(m.input())
-			if got := was.Code(); got != tt.code {
+			record := m.services["shop/web"]
+			typed := *record
+			health := Health(m.input())
+			m.removeTypedFields()
+			if got := record.Code(); got != tt.code {
 				t.Errorf("code %q, want %q", got, tt.code)
 			}
-			m.volumes.format = cluster.FormatRelease3
-			result, is := m.plan(), *m.services["shop/web"]
-			if len(result.Events) > 0 || slices.ContainsFunc(result.Decisions, func(d Decision) bool { return d.Action != ActionWait }) {
-				t.Errorf("the new format caused work:\n%s", result)
+			if diff := cmp.Diff(health, Health(m.input()), ignoreTexts); diff != "" {
+				t.Errorf("health differs (-typed +old):\n%s", diff)
 			}
-			if !sameRecord(was, is.ForFormat(cluster.FormatRelease2)) {
-				t.Errorf("the record changed from %+v to %+v", was, is)
+			result := m.plan()
+			if len(result.Events) > 0 || slices.ContainsFunc(result.Decisions, func(d Decision) bool { return d.Action != ActionWait }) {
+				t.Errorf("the old records caused work:\n%s", result)
+			}
+			if record.Rollout.Move() != nil { // the sentence stays until the move ends
+				typed.Rollout.Reason = record.Rollout.Reason
+			}
+			if !sameRecord(typed, *record) {
+				t.Errorf("the record is %+v, want %+v", *record, typed)
 			}
 			if result := m.plan(); result.Plan != nil {
-				t.Errorf("the new format caused a second plan:\n%s", result)
-			}
-			if diff := cmp.Diff(before, Health(m.input()), ignoreTexts); diff != "" {
-				t.Errorf("health changed (-before +after):\n%s", diff)
+				t.Errorf("the old records caused a second plan:\n%s", result)
 			}
 		})
 	}
 }
 
-// TestWording compares the reasons and events of each scenario with a golden file, both as users
-// see them in the current log format and with the prefixes that older nodes parse.
+// TestWording compares the reasons and events of each scenario with a golden file.
 func TestWording(t *testing.T) {
 	var all strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(reasonScenarios)) {
 		fmt.Fprintf(&all, "== %s\n", name)
-		for _, format := range []uint32{cluster.FormatRelease3, cluster.FormatRelease2} {
-			m := newSim(t, "n1", "n2", "n3")
-			m.volumes.format = format
-			reasonScenarios[name].setUp(t, m)
-			s := m.services["shop/web"]
-			for _, text := range [][2]string{{"service", s.Reason}, {"rollout", s.Rollout.Reason}, {"deployment", Health(m.input())[0].Reason}} {
-				if text[1] != "" && (text[0] != "deployment" || format == cluster.FormatRelease3) {
-					fmt.Fprintf(&all, "format %d, %s: %s\n", format, text[0], text[1])
-				}
+		m := newSim(t, "n1", "n2", "n3")
+		reasonScenarios[name].setUp(t, m)
+		s := m.services["shop/web"]
+		texts := [][2]string{{"service", s.Reason}, {"rollout", s.Rollout.Reason}, {"deployment", Health(m.input())[0].Reason}}
+		for _, text := range texts {
+			if text[1] != "" {
+				fmt.Fprintf(&all, "%s: %s\n", text[0], text[1])
 			}
-			if format == cluster.FormatRelease3 {
-				for _, e := range m.emitted {
-					fmt.Fprintf(&all, "event %s: %s\n", e.Type, e.Message)
-				}
-			}
+		}
+		for _, e := range m.emitted {
+			fmt.Fprintf(&all, "event %s: %s\n", e.Type, e.Message)
 		}
 	}
 	compareGolden(t, "wording", all.String())
@@ -235,16 +255,13 @@ func TestWording(t *testing.T) {
 // TestAwaitingInventoryIsNoFault checks that the short wait for a new node's list of volumes does
 // not degrade a service.
 func TestAwaitingInventoryIsNoFault(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatRelease2, cluster.FormatRelease3} {
-		m := newSim(t, "n1")
-		m.volumes.format = format
-		m.accept("shop", svc("web", "v1", 1))
-		in := m.input()
-		in.Inventories = nil
-		result := Compute(in)
-		if s := result.Plan.Services[0]; s.Code() != cluster.ServiceOther || len(result.Events) > 0 {
-			t.Errorf("format %d: reason %q with code %q, events %v", format, s.Reason, s.Code(), result.Events)
-		}
+	m := newSim(t, "n1")
+	m.accept("shop", svc("web", "v1", 1))
+	in := m.input()
+	in.Inventories = nil
+	result := Compute(in)
+	if s := result.Plan.Services[0]; s.Code() != cluster.ServiceAwaitingNode || len(result.Events) > 0 {
+		t.Errorf("reason %q with code %q, events %v", s.Reason, s.Code(), result.Events)
 	}
 }
 
@@ -259,22 +276,21 @@ func TestJobEventsIgnoreWording(t *testing.T) {
 		"failed runs":  {exit: 3, want: cluster.EventJobFailed},
 		"skipped runs": {takes: 18 * time.Minute, want: cluster.EventJobLeftOut},
 	} {
-		for _, format := range []uint32{cluster.FormatRelease2, cluster.FormatRelease3} {
-			t.Run(fmt.Sprintf("%s in format %d", name, format), func(t *testing.T) {
-				m := newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *")))
-				m.volumes.format, m.takes, m.exit = format, tt.takes, tt.exit
-				m.planUntilIdle()
-				for len(m.eventLog) < 3 && m.now.Before(epoch.Add(time.Hour)) {
-					if s := m.services["shop/backup"]; s.Reason != "" {
-						s.Reason += " (in other words)"
-					}
-					m.elapse(time.Minute)
+		t.Run(name, func(t *testing.T) {
+			m := newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *")))
+			m.takes = tt.takes
+			m.exit = tt.exit
+			m.planUntilIdle()
+			for len(m.eventLog) < 3 && m.now.Before(epoch.Add(time.Hour)) {
+				if s := m.services["shop/backup"]; s.Reason != "" {
+					s.Reason += " (in other words)"
 				}
-				want := slices.Repeat([]string{string(tt.want)}, 3)
-				if took := m.now.Sub(epoch); !slices.Equal(m.eventLog, want) || took < 15*time.Minute || took > 20*time.Minute {
-					t.Errorf("events after %s: %v, want %v, one every five minutes", took, m.eventLog, want)
-				}
-			})
-		}
+				m.elapse(time.Minute)
+			}
+			want := slices.Repeat([]string{string(tt.want)}, 3)
+			if took := m.now.Sub(epoch); !slices.Equal(m.eventLog, want) || took < 15*time.Minute || took > 20*time.Minute {
+				t.Errorf("events after %s: %v, want %v, one every five minutes", took, m.eventLog, want)
+			}
+		})
 	}
 }

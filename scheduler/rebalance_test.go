@@ -209,7 +209,7 @@ func TestPressureMove(t *testing.T) {
 }
 
 func TestPressureMovesAPreviewFirst(t *testing.T) {
-	m := newLatestSim(t, "n1")
+	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1, noCheck, memory(gib)))
 	m.accept("shop--pr1", svc("web", "v1", 1, noCheck))
 	m.view.Deployments["shop--pr1"].Desired.Preview = &desired.Preview{ID: "1-1"}

@@ -10,7 +10,7 @@ import (
 
 func TestRemovedServicesStopInReverseOrder(t *testing.T) {
 	depth := func(n uint32) func(*desired.Service) { return func(s *desired.Service) { s.Depth = n } }
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("api", "v1", 2, depth(1)), svc("db", "v1", 1), svc("keep", "v1", 1), svc("web", "v1", 2, depth(2)))
 	m.settled(t)
 	m.accept("shop", svc("keep", "v1", 1))

@@ -137,7 +137,6 @@ func TestFinished(t *testing.T) {
 // and why. A new spec or a requested stop resets that history.
 func TestRestartHistory(t *testing.T) {
 	m := newSim(t, "n1", "n2")
-	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	first := m.now.Add(time.Hour)
@@ -160,20 +159,6 @@ func TestRestartHistory(t *testing.T) {
 	m.settled(t)
 	if got := m.get(t, "shop", "web", 1).Restarts; got != (cluster.Restarts{}) {
 		t.Errorf("a new version has %+v", got)
-	}
-}
-
-// TestRestartHistoryWaits checks that the history is not written before the log format supports it.
-func TestRestartHistoryWaits(t *testing.T) {
-	m := newSim(t, "n1")
-	m.volumes.format = cluster.FormatRelease2
-	m.accept("shop", svc("web", "v1", 1))
-	m.settled(t)
-	m.now = m.now.Add(time.Hour)
-	m.report(m.get(t, "shop", "web", 1), cluster.Failed, "exit status 1", 1)
-	m.settled(t)
-	if got := m.get(t, "shop", "web", 1); got.Restarts != (cluster.Restarts{}) || got.Phase.Final() {
-		t.Errorf("with an older node: %+v", got)
 	}
 }
 

@@ -163,18 +163,12 @@ func TestHoldEndsWithItsRollback(t *testing.T) {
 	m.wantRunning("good.5-web:1")
 }
 
-func TestStatusOffersAHoldOnceAllNodesSupportIt(t *testing.T) {
-	for format, want := range map[uint32]string{
-		cluster.FormatRelease6: "jaco audit review shop --rollback --sign",
-		cluster.FormatRelease7: "jaco audit review shop --rollback --hold --sign",
-	} {
-		m := newRollbackSim(t, "n1")
-		m.volumes.format = format
-		m.ship(webRelease("good", 1))
-		m.ship(webRelease("good", 2))
-		if command := m.offer().Command; command != want {
-			t.Errorf("under format %d, status offers %q", format, command)
-		}
+func TestStatusOffersAHold(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.ship(webRelease("good", 1))
+	m.ship(webRelease("good", 2))
+	if command := m.offer().Command; command != "jaco audit review shop --rollback --hold --sign" {
+		t.Errorf("status offers %q", command)
 	}
 }
 

@@ -35,7 +35,6 @@ func TestRollback(t *testing.T) {
 	for _, fate := range []fate{crashes, turnsUnhealthy, exitsAfterStart} {
 		t.Run(fmt.Sprint(fate), func(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3")
-			m.volumes.format = cluster.FormatNewest
 			good := m.accept("shop", svc("api", "v1", 2), svc("db", "v1", 1, volume("data")), svc("web", "v1", 3))
 			m.settled(t)
 			m.fate["v2-web"] = fate
@@ -79,7 +78,6 @@ func TestRollback(t *testing.T) {
 // has not accepted it yet rejects its replicas.
 func TestWrongClockCausesNoRollback(t *testing.T) {
 	m := newSim(t, "n1")
-	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	next := m.accept("shop", svc("web", "v2", 1))
@@ -111,7 +109,6 @@ func TestWrongClockCausesNoRollback(t *testing.T) {
 // row.
 func TestRepeatedRollback(t *testing.T) {
 	m := newSim(t, "n1", "n2")
-	m.volumes.format = cluster.FormatNewest
 	good := m.accept("shop", svc("web", "v1", 2))
 	m.settled(t)
 	for _, version := range []string{"v2", "v3", "v4"} {
@@ -128,7 +125,6 @@ func TestRepeatedRollback(t *testing.T) {
 // deadline.
 func TestRollbackAtDeadline(t *testing.T) {
 	m := newSim(t, "n1", "n2")
-	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	m.accept("shop", svc("web", "v2", 1))
@@ -157,7 +153,6 @@ func TestRollbackAtDeadline(t *testing.T) {
 // period counts as failed, and that its old replica keeps running.
 func TestRollbackWithinMonitor(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
-	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("web", "v1", 3))
 	m.settled(t)
 	bad := m.accept("shop", svc("web", "v2", 3, updates(func(u *desired.Update) { u.Monitor, u.MonitorGiven = 30*time.Second, true })))
@@ -190,7 +185,6 @@ func TestRollbackConfig(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3", "n4")
-			m.volumes.format = cluster.FormatNewest
 			m.accept("shop", svc("api", "v1", 3, test.good), svc("web", "v1", 1))
 			m.settled(t)
 			m.fate["v2-web"] = hangs
@@ -223,7 +217,6 @@ func TestRollbackConfig(t *testing.T) {
 // kept.
 func TestRollbackOfNewService(t *testing.T) {
 	m := newSim(t, "n1", "n2")
-	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("web", "v1", 2))
 	m.settled(t)
 	m.fate["v2-new"] = exitsAfterStart
@@ -246,10 +239,6 @@ func TestRollbackOfNewService(t *testing.T) {
 // run again or never converged, or if the compose file asks for a pause.
 func TestPauseInsteadOfRollback(t *testing.T) {
 	tests := map[string]func(t *testing.T, m *sim) desired.Service{
-		"an older node": func(_ *testing.T, m *sim) desired.Service {
-			m.volumes.format = cluster.FormatRelease1
-			return svc("web", "v2", 2)
-		},
 		"failure_action: pause": func(*testing.T, *sim) desired.Service {
 			return svc("web", "v2", 2, updates(func(u *desired.Update) { u.FailureAction = desired.Pause }))
 		},
@@ -261,7 +250,6 @@ func TestPauseInsteadOfRollback(t *testing.T) {
 	for name, prepare := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2")
-			m.volumes.format = cluster.FormatNewest
 			m.accept("shop", svc("web", "v1", 2))
 			m.settled(t)
 			m.fate["v2-web"] = turnsUnhealthy

@@ -32,24 +32,24 @@ func TestUnchangedSpecConvergesAtOnce(t *testing.T) {
 // TestPausedResumes checks that a paused rollout resumes with a new spec or a new commit to the
 // deployment. A new commit gives the same spec three more attempts.
 func TestPausedResumes(t *testing.T) {
-	m := newOldestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2))
 	m.settled(t)
 	m.fate["v2-web"] = exitsAfterStart
-	m.accept("shop", svc("web", "v2", 2))
+	m.accept("shop", svc("web", "v2", 2, pausesOnFailure))
 	m.settled(t)
 	rollout := func() cluster.Rollout { return m.services["shop/web"].Rollout }
 	if rollout().State != cluster.RolloutPaused ||
 		!strings.HasSuffix(rollout().Reason, "did not become healthy in 3 attempts: panic: out of luck") {
 		t.Fatalf("rollout %+v", rollout())
 	}
-	m.accept("shop", svc("web", "v2", 2), svc("other", "v1", 1))
+	m.accept("shop", svc("web", "v2", 2, pausesOnFailure), svc("other", "v1", 1))
 	m.settled(t)
 	if rollout().State != cluster.RolloutPaused || rollout().Failures != 3 {
 		t.Fatalf("the second attempt: %+v", rollout())
 	}
 	delete(m.fate, "v2-web")
-	m.accept("shop", svc("web", "v2", 2))
+	m.accept("shop", svc("web", "v2", 2, pausesOnFailure))
 	m.settled(t)
 	if rollout().State != cluster.RolloutDone || rollout().Reason != "" {
 		t.Errorf("the third attempt: %+v", rollout())
@@ -74,10 +74,10 @@ func TestFailureBounds(t *testing.T) {
 	for _, tt := range tests {
 		for _, f := range []fate{turnsUnhealthy, exitsAfterStart, crashes} {
 			t.Run(tt.name+" "+string(f), func(t *testing.T) {
-				m := newOldestSim(t, "n1", "n2", "n3")
+				m := newSim(t, "n1", "n2", "n3")
 				m.accept("shop", svc("web", "v1", 3))
 				m.settled(t)
-				m.accept("shop", svc("web", "v2", 3, updates(tt.change)))
+				m.accept("shop", svc("web", "v2", 3, pausesOnFailure, updates(tt.change)))
 				ends := tt.want == cluster.RolloutPaused
 				for range 200 {
 					m.plan()
@@ -196,11 +196,11 @@ func TestDependencies(t *testing.T) {
 // TestMigration checks that a service is updated only after its migration has completed, that the
 // migration runs once per version, and that a failed migration changes nothing else.
 func TestMigration(t *testing.T) {
-	m := newOldestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	once := restarts(desired.Restart{Condition: desired.RestartNone})
 	push := func(version string, ends fate) {
 		m.fate[version+"-migrate"] = ends
-		m.accept("shop", svc("migrate", version, 1, once), svc("web", version, 3, needs("migrate", desired.Completed)))
+		m.accept("shop", svc("migrate", version, 1, once, pausesOnFailure), svc("web", version, 3, needs("migrate", desired.Completed)))
 		m.settled(t)
 	}
 	runs := func() map[string]int {

@@ -22,7 +22,7 @@ type portSim struct {
 // newPortSim returns a cluster in which shop has converged, with a route to port 80 of web.
 func newPortSim(t *testing.T, services ...desired.Service) *portSim {
 	t.Helper()
-	m := &portSim{sim: newLatestSim(t, "n1", "n2"), t: t, ports: map[string]cluster.PortState{"v1-web": {Open: "80"}}}
+	m := &portSim{sim: newSim(t, "n1", "n2"), t: t, ports: map[string]cluster.PortState{"v1-web": {Open: "80"}}}
 	m.push(80, services...)
 	m.run(time.Minute)
 	m.wantHealth(status.HealthHealthy, "")
@@ -190,14 +190,11 @@ func TestPortInSharedNetwork(t *testing.T) {
 	m.wantRuns("v2-app:1 v2-web:1")
 }
 
-// TestUnreportedPorts covers replicas from before the upgrade to cluster.FormatRelease3.
+// TestUnreportedPorts covers the replicas of release 0.2, whose records have no state of their ports.
 func TestUnreportedPorts(t *testing.T) {
-	m := &portSim{sim: newSim(t, "n1"), t: t}
-	m.volumes.format = cluster.FormatRelease2
-	m.push(80, svc("web", "v1", 1))
-	m.run(time.Minute)
-	m.wantHealth(status.HealthHealthy, "")
-	m.volumes.format = cluster.FormatRelease3
+	m := newPortSim(t, svc("web", "v1", 1))
+	clear(m.ports)
+	m.get(t, "shop", "web", 1).Ports = cluster.PortState{}
 	m.run(2 * portTimeout)
 	m.wantHealth(status.HealthHealthy, "")
 }

@@ -35,26 +35,6 @@ func TestScaleDownKeepsReachableReplicas(t *testing.T) {
 	}
 }
 
-// TestScaledAwayStaysAway covers a log without volume records. A slot that is retained only to
-// locate its volume must not be mistaken for one that was stopped for an update.
-func TestScaledAwayStaysAway(t *testing.T) {
-	m := newSim(t, "n1", "n2", "n3", "n4")
-	m.volumes.format = cluster.FormatRelease1
-	m.accept("shop", svc("db", "v1", 3, volume("data")))
-	m.settled(t)
-	m.fate["v1-db"] = turnsUnhealthy
-	m.report(m.get(t, "shop", "db", 1), cluster.Unhealthy, "", 0)
-	m.accept("shop", svc("db", "v1", 2, volume("data")))
-	m.settled(t)
-	delete(m.fate, "v1-db")
-	m.node("n1", cluster.NodeDown)
-	rev := m.accept("shop", svc("db", "v2", 2, volume("data")))
-	m.settled(t)
-	if diff := cmp.Diff([]string{"2 n2 v2-db", "3 n3 v2-db"}, m.shown()); diff != "" || m.statuses["shop"].Converged != rev {
-		t.Errorf("(-want +got), %+v:\n%s", m.services["shop/db"], diff)
-	}
-}
-
 // TestShrinksBeforeItRolls checks that surplus slots stop before an update starts. A slot that
 // stopped for the update at the same time would be indistinguishable from them.
 func TestShrinksBeforeItRolls(t *testing.T) {
@@ -147,13 +127,13 @@ func TestGlobalRollsWhileItShrinks(t *testing.T) {
 
 // TestCommitDuringRollout checks that a commit from before a rollout was paused does not resume it.
 func TestCommitDuringRollout(t *testing.T) {
-	m := newOldestSim(t, "n1")
+	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	m.fate["v2-web"] = crashes
-	m.accept("shop", svc("web", "v2", 1))
+	m.accept("shop", svc("web", "v2", 1, pausesOnFailure))
 	m.plan()
-	m.accept("shop", svc("web", "v2", 1), svc("other", "v1", 1))
+	m.accept("shop", svc("web", "v2", 1, pausesOnFailure), svc("other", "v1", 1))
 	m.settled(t)
 	if s := m.services["shop/web"]; s.Rollout.State != cluster.RolloutPaused || s.NextSerial != 2+maxStarts {
 		t.Errorf("%+v", s)

@@ -26,6 +26,8 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 const gib = 1 << 30
 
+var newestRules = cluster.RulesOf(cluster.FormatNewest)
+
 var epoch = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // failer is implemented by both testing.T and rapid.T.
@@ -86,38 +88,18 @@ const (
 	rejected        fate = "rejected" // refused by its node
 )
 
-// newLatestSim is like newSim, but uses the newest log format.
-func newLatestSim(t failer, nodes ...string) *sim {
-	m := newSim(t, nodes...)
-	m.volumes.format = cluster.FormatNewest
-	return m
-}
-
-// newOldestSim is like newSim, but uses the first log format. That format has no volume records, and
-// a failed rollout pauses instead of rolling back.
-func newOldestSim(t failer, nodes ...string) *sim {
-	m := newSim(t, nodes...)
-	m.volumes.format = cluster.FormatRelease1
-	return m
-}
-
-// lowerFormat makes a running cluster look as if it had always used the first log format.
-func (m *sim) lowerFormat() {
-	m.volumes.format = cluster.FormatRelease1
-	for _, s := range m.services {
-		s.Heals = false
-	}
-}
-
-// newSim returns a cluster with the log format cluster.FormatRelease2. In that format, stored reasons
-// have their legacy prefixes.
+// newSim returns a cluster of ready nodes without deployments.
 func newSim(t failer, nodes ...string) *sim {
 	m := &sim{t: t,
 		now: epoch, nodes: map[string]*cluster.Node{}, replicas: map[string]*cluster.Replica{},
 		services: map[string]*cluster.Service{}, statuses: map[string]*cluster.DeploymentStatus{},
 		fate: map[string]fate{}, containers: map[string]string{}, addresses: map[string]cluster.NetworkAddresses{},
 		serials: map[string]uint64{}, volumes: newSimVolumes(), mesh: simMesh{pool: cluster.DefaultPool(), nodes: map[string]*cluster.MeshNode{}},
-		view: &verified.View{Deployments: map[string]*verified.Accepted{}, Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{}, NoRebalance: true}},
+		view: &verified.View{
+			Rules:       newestRules,
+			Deployments: map[string]*verified.Accepted{},
+			Cluster:     desired.Cluster{Nodes: map[string]desired.NodeSettings{}, NoRebalance: true},
+		},
 	}
 	m.storeEdits()
 	for _, name := range nodes {
@@ -151,7 +133,8 @@ func (m *sim) accept(name string, services ...desired.Service) signing.Hash {
 	var rev signing.Hash
 	rev[0], rev[1] = byte(m.view.Claim>>8), byte(m.view.Claim)
 	rev[2] = 0xc0
-	a := &verified.Accepted{Name: name, Revision: rev, Claim: m.view.Claim, Desired: &desired.Deployment{Name: name}}
+	a := &verified.Accepted{Name: name, Revision: rev, Claim: m.view.Claim, Rules: m.view.Rules}
+	a.Desired = &desired.Deployment{Name: name}
 	if old := m.view.Deployments[name]; old != nil {
 		previous := *old // keeps its own Previous
 		a.Previous = &previous

@@ -61,12 +61,14 @@ func (m *sim) mustApplyEntry(c cluster.Command, at time.Time) {
 // sendReport applies a node's report on r. It refreshes only r, so that reports stay cheap in a sim
 // with thousands of replicas.
 func (m *sim) sendReport(r *cluster.Replica, report cluster.ReplicaReport) {
-	snap := m.state.Read()
-	if stored, _ := snap.Replica(r.ID); stored != *r || snap.Format() != m.volumes.format {
+	if stored, _ := m.state.Read().Replica(r.ID); stored != *r {
 		m.storeEdits()
 	}
 	report.ID = r.ID
-	m.mustApplyEntry(&cluster.ReportReplicas{Node: r.Node, Reports: []cluster.ReplicaReport{report.ForFormat(m.volumes.format)}}, m.now)
+	if report.Reason != "" && report.ReasonCode == "" {
+		report.ReasonCode = cluster.ReplicaOther
+	}
+	m.mustApplyEntry(&cluster.ReportReplicas{Node: r.Node, Reports: []cluster.ReplicaReport{report}}, m.now)
 	if stored, found := m.state.Read().Replica(r.ID); found {
 		*r = stored
 	}
@@ -75,7 +77,7 @@ func (m *sim) sendReport(r *cluster.Replica, report cluster.ReplicaReport) {
 // storeEdits replaces the state if the test has edited the sim's copy of the records.
 func (m *sim) storeEdits() {
 	r := cluster.Records{
-		Meta:  cluster.Meta{ID: "0123456789abcdef", Format: m.volumes.format, Pool: m.mesh.pool},
+		Meta:  cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatNewest, Pool: m.mesh.pool},
 		Nodes: copyRecords(m.nodes), Replicas: copyRecords(m.replicas), Services: copyRecords(m.services), Deployments: copyRecords(m.statuses),
 		MeshNodes: copyRecords(m.mesh.nodes), Slices: m.mesh.slices, Volumes: copyRecords(m.volumes.records), RunRequests: m.requests,
 	}
@@ -101,7 +103,7 @@ func (m *sim) storeEdits() {
 
 // holds reports whether a state has exactly the given records.
 func holds(s *cluster.Snapshot, r cluster.Records) bool {
-	return s.Meta().Format == r.Meta.Format && s.Meta().Pool == r.Meta.Pool &&
+	return s.Meta().Pool == r.Meta.Pool &&
 		slices.Equal(s.Nodes(), r.Nodes) && slices.Equal(s.Replicas(), r.Replicas) &&
 		slices.Equal(s.Slices(), r.Slices) && slices.Equal(s.Volumes(), r.Volumes) &&
 		equalRecords(s.Services(), r.Services) && equalRecords(s.DeploymentStatuses(), r.Deployments) &&

@@ -13,21 +13,20 @@ import (
 
 // simVolumes holds the volume records of a sim, and the volumes that exist on its nodes.
 type simVolumes struct {
-	format      uint32
 	records     map[string]*cluster.Volume // by VolumeKey
 	inventoried map[string]bool
 	disks       map[string]bool // by VolumeKey
 }
 
 func newSimVolumes() simVolumes {
-	return simVolumes{format: cluster.FormatRelease2, records: map[string]*cluster.Volume{}, inventoried: map[string]bool{}, disks: map[string]bool{}}
+	return simVolumes{records: map[string]*cluster.Volume{}, inventoried: map[string]bool{}, disks: map[string]bool{}}
 }
 
 // takeInventories makes every Ready member report its volumes if it has not done so.
 func (v *simVolumes) takeInventories(m *sim) {
 	var reports []cluster.Command
 	for _, name := range slices.Sorted(maps.Keys(m.nodes)) {
-		if v.format >= cluster.FormatRelease2 && !v.inventoried[name] && m.nodes[name].State == cluster.NodeReady {
+		if !v.inventoried[name] && m.nodes[name].State == cluster.NodeReady {
 			reports = append(reports, v.inventory(name))
 		}
 	}
@@ -36,12 +35,8 @@ func (v *simVolumes) takeInventories(m *sim) {
 	}
 }
 
-// reportAll reports all volumes of a node, if the log format allows that.
-func (v *simVolumes) reportAll(m *sim, node string) {
-	if v.format >= cluster.FormatRelease2 {
-		m.must(v.inventory(node))
-	}
-}
+// reportAll reports all volumes of a node.
+func (v *simVolumes) reportAll(m *sim, node string) { m.must(v.inventory(node)) }
 
 // inventory returns the complete report of a node's volumes.
 func (v *simVolumes) inventory(node string) *cluster.ReportVolumes {

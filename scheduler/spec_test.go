@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/desired"
@@ -31,6 +32,8 @@ func global(s *desired.Service)    { s.Mode = desired.Global }
 func stopFirst(s *desired.Service) { s.Update.Order = desired.StopFirst }
 func pack(s *desired.Service)      { s.Placement.Strategy = desired.Pack }
 
+func pausesOnFailure(s *desired.Service) { s.Update.FailureAction = desired.Pause }
+
 func memory(bytes int64) func(*desired.Service) {
 	return func(s *desired.Service) { s.Container.Resources.MemoryReservation = bytes }
 }
@@ -59,9 +62,14 @@ func hosts(names ...string) func(*desired.Service) {
 	return func(s *desired.Service) { s.Placement.Strategy, s.Placement.Hosts = desired.Hosts, names }
 }
 
+// volume mounts a named volume: the first volume of a service at /data, and any other volume at /NAME.
 func volume(name string) func(*desired.Service) {
 	return func(s *desired.Service) {
-		s.Container.Mounts = append(s.Container.Mounts, desired.Mount{Kind: desired.VolumeMount, Volume: name, Target: "/data"})
+		mount := desired.Mount{Kind: desired.VolumeMount, Volume: name, Target: "/data"}
+		if slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == "/data" }) {
+			mount.Target = "/" + name
+		}
+		s.Container.Mounts = append(s.Container.Mounts, mount)
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 // which the spec does not show if it comes from the image.
 func TestMoveAllowsForStartPeriod(t *testing.T) {
 	m := lopsided(t, svc("web", "v1", 4))
-	m.volumes.format = cluster.FormatNewest
 	id := cluster.ReplicaID("0123456789abcdef", "shop", "web", 1, 5)
 	m.fate[id] = hangs
 	for i := 0; m.replicas[id] == nil || m.replicas[id].Phase != cluster.Running; i++ {

@@ -38,11 +38,10 @@ func TestTranscripts(t *testing.T) {
 			m.settled(t)
 		},
 		"rollout-pauses": func(t *testing.T, m *sim) {
-			m.volumes.format = cluster.FormatRelease1 // which cannot roll back
 			m.accept("shop", svc("web", "v1", 3))
 			m.settled(t)
 			m.fate["v2-web"] = crashes
-			m.accept("shop", svc("web", "v2", 3))
+			m.accept("shop", svc("web", "v2", 3, pausesOnFailure))
 			m.settled(t)
 			m.show("an old replica dies")
 			m.report(m.get(t, "shop", "web", 3), cluster.Failed, "killed", 137)

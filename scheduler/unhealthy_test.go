@@ -112,10 +112,9 @@ func TestUnhealthyReplicaStaysIfNoneWouldFollow(t *testing.T) {
 
 func TestUpgradeReplacesNoUnhealthyReplica(t *testing.T) {
 	m := newRollbackSim(t, "n1")
-	m.volumes.format = cluster.FormatRelease4
 	m.commit("", svc("web", "v1", 1))
 	m.run()
-	m.volumes.format = cluster.FormatRelease5
+	m.services["shop/web"].Heals = false // as release 0.4 stored it
 	stopped := m.hangAll()
 	if m.run(); stopped() != 0 {
 		t.Fatal("the upgrade replaced a replica")

@@ -29,7 +29,7 @@ func TestVolumeOfUnstartedReplica(t *testing.T) {
 // TestVolumeOfStoppingReplica loses a replica with a volume while it is being stopped. Its slot
 // must still wait for the node.
 func TestVolumeOfStoppingReplica(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.settled(t)
 	m.accept("shop", svc("db", "v2", 1, volume("data")))
@@ -168,7 +168,7 @@ func TestHealthDuringPause(t *testing.T) {
 // TestRemovalIsReportedFirst checks that a node's removal is reported in preference to a missing
 // label.
 func TestRemovalIsReportedFirst(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.remove("n1")
 	m.accept("shop", svc("web", "v1", 1, constraint("node.labels.ssd", true, "true")))
 	m.plan()

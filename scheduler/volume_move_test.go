@@ -102,7 +102,6 @@ func (m *sim) settleData(d *simData) error {
 
 func newDataSim(t failer, nodes ...string) (*sim, *simData) {
 	m := newSim(t, nodes...)
-	m.volumes.format = cluster.FormatNewest
 	return m, &simData{holds: map[string]int{}, acked: map[string]int{}}
 }
 
@@ -165,9 +164,8 @@ func TestDataDoesNotMove(t *testing.T) {
 		change func(m *sim)
 		want   string
 	}{
-		"no such node":                 {func(m *sim) { m.options("shop", desired.Volume{Name: "data", Node: "n9"}) }, "volume jaco_shop_data cannot move to node n9: that node is not a cluster member"},
-		"a node runs an older version": {(*sim).lowerFormat, "not all nodes run a version of jacod that can copy volumes"},
-		"the target node is down":      {func(m *sim) { m.node("n2", cluster.NodeDown) }, "that node is down"},
+		"no such node":            {func(m *sim) { m.options("shop", desired.Volume{Name: "data", Node: "n9"}) }, "volume jaco_shop_data cannot move to node n9: that node is not a cluster member"},
+		"the target node is down": {func(m *sim) { m.node("n2", cluster.NodeDown) }, "that node is down"},
 		"placement": {func(m *sim) {
 			m.view.Deployments["shop"].Desired.Services[0].Placement.Constraints = []desired.Constraint{{Key: "node.hostname", Value: "n2"}}
 		}, "the placement rules of service db exclude that node"},
@@ -328,7 +326,6 @@ func TestFirstMoveOfImportedVolume(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2")
-			m.volumes.format = cluster.FormatNewest
 			m.found("n1", "old_data", "db", 1)
 			m.accept("shop", svc("db", "v1", 1, volume("data")))
 			m.options("shop", desired.Volume{Name: "data", Engine: "old_data", External: true, Home: "n1"})

@@ -174,7 +174,7 @@ func waits() map[string]dataWaitCase {
 func TestDataIsWaitedFor(t *testing.T) {
 	for name, tt := range waits() {
 		t.Run(name, func(t *testing.T) {
-			m := newLatestSim(t, "n1", "n2")
+			m := newSim(t, "n1", "n2")
 			m.input() // makes all nodes report their volumes
 			m.accept("shop", svc("db", "v1", 1, volume("data"), func(s *desired.Service) {
 				if strings.Contains(name, "two volumes") {
@@ -225,7 +225,7 @@ func TestOneOfTwoVolumesIsMissing(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			m := newLatestSim(t, "n1", "n2")
+			m := newSim(t, "n1", "n2")
 			m.input() // makes all nodes report their volumes
 			m.found("n1", "jaco_shop_data", "db", 1)
 			m.accept("shop", svc("db", "v1", 1, volume("data"), volume("wal")))
@@ -320,7 +320,7 @@ func TestSharingEnds(t *testing.T) {
 // TestUnnamedVolumeStays checks that a slot stays with a volume that only its image declares. The
 // node reports such a volume when it creates it.
 func TestUnnamedVolumeStays(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1))
 	m.settled(t)
 	m.index++
@@ -351,7 +351,6 @@ func TestUnnamedVolumeStays(t *testing.T) {
 // TestGiveUpAppliesOnce checks that an old give-up does not apply to later data.
 func TestGiveUpAppliesOnce(t *testing.T) {
 	m := database(t, 3)
-	m.volumes.format = cluster.FormatNewest
 	m.giveUp("n2", "jaco_shop_data")
 	m.settled(t)
 	if got := m.perNode(""); got != "n1:1 n2:1 n3:1" {
@@ -435,7 +434,6 @@ func TestUnnamedVolumeIsNoLongerDeclared(t *testing.T) {
 // volume. The new replica, which waits for the old replica's volume, must be stopped.
 func TestUnnamedVolumeEndsStartFirst(t *testing.T) {
 	m := newSim(t, "n1")
-	m.volumes.format = cluster.FormatRelease1
 	m.accept("shop", svc("db", "v1", 1))
 	m.settled(t)
 	next := svc("db", "v2", 1)
@@ -447,7 +445,6 @@ func TestUnnamedVolumeEndsStartFirst(t *testing.T) {
 	if got := len(m.places()); got != 2 {
 		t.Fatalf("%d replicas run, want the old one and the new one", got)
 	}
-	m.volumes.format = cluster.FormatRelease2
 	m.found("n1", "x", "db", 1)
 	v := m.volumes.records["n1/x"]
 	v.Deployment, v.Target = "shop", "/data"
@@ -509,7 +506,6 @@ func TestFewerReplicasKeepTheFirst(t *testing.T) {
 // TestUnreportedExternalVolume checks that an import is not Degraded before its node had time to report the volume.
 func TestUnreportedExternalVolume(t *testing.T) {
 	m := newSim(t, "n1", "n2")
-	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.options("shop", desired.Volume{Name: "data", Engine: "old_data", External: true, Home: "n2"})
 	want := func(state status.HealthAxis, reason string) {

@@ -32,7 +32,6 @@ func undated(reason string) string {
 // same replica when the node returns.
 func TestVolumeWaits(t *testing.T) {
 	m := database(t, 3)
-	m.volumes.format = cluster.FormatNewest
 	m.node("n2", cluster.NodeDown)
 	r := m.plan()
 	if len(r.Plan.Lose)+len(r.Plan.Create)+len(r.Plan.Stop) > 0 || len(r.Events) != 1 || r.Events[0].Type != cluster.EventDegraded {
@@ -92,7 +91,7 @@ func TestVolumeIsRemembered(t *testing.T) {
 			m := database(t, 3)
 			tt.change(t, m)
 			m.settled(t)
-			if got := undated(m.services["shop/db"].Reason); got != "its volume is unavailable: "+waitsForN2 {
+			if got := undated(m.services["shop/db"].Reason); got != waitsForN2 {
 				t.Errorf("reason %q", got)
 			}
 			if got := m.perNode(""); strings.Contains(got, "n4") {
@@ -151,7 +150,6 @@ func TestVolumeOfRemovedNode(t *testing.T) {
 // TestVolumeReason checks that the reason names the state of the volume's node.
 func TestVolumeReason(t *testing.T) {
 	m := database(t, 3)
-	m.volumes.format = cluster.FormatNewest
 	m.report(m.get(t, "shop", "db", 2), cluster.Failed, "killed", 137)
 	m.node("n2", cluster.NodeNotReady)
 	m.settled(t)
@@ -183,7 +181,7 @@ func TestVolumeOfOtherSpec(t *testing.T) {
 			m.accept("shop", svc("db", "v1", 1, tt.was))
 			m.settled(t)
 			m.node("n1", cluster.NodeDown)
-			m.accept("shop", svc("db", "v2", 1, tt.is))
+			m.accept("shop", svc("db", "v2", 1, tt.is, leavesDataAt("/data")))
 			m.settled(t)
 			if r := m.get(t, "shop", "db", 1); r.Node != tt.wantNode {
 				t.Errorf("runs on %s, want %s: %q", r.Node, tt.wantNode, m.services["shop/db"].Reason)
@@ -196,7 +194,6 @@ func TestVolumeOfOtherSpec(t *testing.T) {
 // for its node finishes without it, and that the slot is updated when the node returns.
 func TestVolumeRollsWithoutDownNode(t *testing.T) {
 	m := database(t, 3)
-	m.volumes.format = cluster.FormatNewest
 	m.node("n2", cluster.NodeDown)
 	rev := m.accept("shop", members("v2", updates(func(u *desired.Update) { u.Parallelism = 2 })))
 	m.settled(t)
@@ -234,7 +231,7 @@ func TestServiceCalledNode(t *testing.T) {
 // TestPlannedVolumeWaitsForOthers checks that a renamed service does not start on a planned copy
 // before a new node has reported whether it has the data.
 func TestPlannedVolumeWaitsForOthers(t *testing.T) {
-	m := newLatestSim(t, "n1")
+	m := newSim(t, "n1")
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.plan()
 	m.accept("shop", svc("postgres", "v1", 1, volume("data")))
@@ -255,7 +252,7 @@ func TestPlannedVolumeWaitsForOthers(t *testing.T) {
 // TestFoundVolumeWaitsForOthers checks that a copy that a node has found is used only after the
 // other Ready nodes have reported their volumes.
 func TestFoundVolumeWaitsForOthers(t *testing.T) {
-	m := newLatestSim(t, "n1", "n2")
+	m := newSim(t, "n1", "n2")
 	m.found("n1", "jaco_shop_data", "db", 2)
 	m.volumes.records["n1/jaco_shop_data"].UsedAt = time.Time{}
 	m.volumes.inventoried["n1"] = true
@@ -318,5 +315,26 @@ func TestVolumeThatTheNextSpecDrops(t *testing.T) {
 	d := newPass(m.input()).volumes.copyOn("jaco_shop_data", m.get(t, "shop", "db", 1).Node)
 	if d == nil || !d.used {
 		t.Errorf("the copies are %+v, want them to be in use", d)
+	}
+}
+
+// TestUpgradeWithoutVolumeRecords starts from a state of release 0.1, in which only the replicas show where the data is.
+func TestUpgradeWithoutVolumeRecords(t *testing.T) {
+	for _, state := range []cluster.NodeState{cluster.NodeReady, cluster.NodeDown} {
+		m := database(t, 3)
+		places := m.perNode("")
+		created := len(m.created)
+		clear(m.volumes.records)
+		clear(m.volumes.inventoried)
+		m.node("n2", state)
+		m.settled(t)
+		if len(m.created) != created {
+			t.Errorf("with n2 %s, the upgrade has created replicas:\n%s", state, tail(m.log.String()))
+		}
+		m.node("n2", cluster.NodeReady)
+		m.settled(t)
+		if got := m.perNode(""); got != places || len(m.volumes.records) != 3 {
+			t.Errorf("with n2 %s, db runs on %s, and has %d volumes", state, got, len(m.volumes.records))
+		}
 	}
 }

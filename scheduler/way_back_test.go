@@ -96,13 +96,11 @@ func TestRequestedRollbackOutlastsBuilds(t *testing.T) {
 	m.wantRunning("wrong.9-web:1")
 }
 
-func TestEveryCommitEndsARollbackBesideOlderNodes(t *testing.T) {
+func TestEveryRevisionOfOldRulesEndsARollback(t *testing.T) {
 	m := newRollbackSim(t, "n1")
-	m.volumes.format = cluster.FormatRelease4
-	m.ship(webRelease("old", 1))
+	m.view.Rules = signing.RulesChanges
 	good := m.ship(webRelease("good", 1))
 	m.ship(webRelease("wrong", 1))
-	m.wantReleases(good)
 	m.requestRollback("alice", good, 1)
 	m.wantRunning("good.1-web:1")
 	m.ship(webRelease("wrong", 2))

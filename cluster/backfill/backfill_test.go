@@ -183,17 +183,23 @@ func TestDamagedFilesAreReplaced(t *testing.T) {
 	})
 }
 
-func TestOldFilesAreCompressedAfterTheUpgrade(t *testing.T) {
+// TestOldFilesAreCompressed starts with the uncompressed files of release 0.2.
+func TestOldFilesAreCompressed(t *testing.T) {
 	o := newOrigin(t, cluster.FormatRelease2, 2)
 	synctest.Test(t, func(t *testing.T) {
 		n := o.join(t)
-		n.run(t)
-		if n.after(t, time.Minute, 0, 0); len(n.glob(t, "*.audit")) != 2 {
+		for _, s := range o.files {
+			file, err := o.store.Segment(s)
+			check(t, err)
+			check(t, n.config.Store.PutSegment(s, file))
+		}
+		if len(n.glob(t, "*.audit")) != 2 {
 			t.Fatalf("files in the old format: %q", n.glob(t, "*"))
 		}
 		r := &clustertest.Rig{T: t, State: n.config.State, Index: n.config.State.Read().Index(), Now: clustertest.Start}
 		r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
-		if n.after(t, time.Minute, 0, 0); len(n.glob(t, "*.audit")) != 0 || n.downloads.Load() != 2 {
+		n.run(t)
+		if n.after(t, time.Minute, 0, 0); len(n.glob(t, "*.audit")) != 0 || n.downloads.Load() != 0 {
 			t.Errorf("after %d downloads: %q", n.downloads.Load(), n.glob(t, "*"))
 		}
 		n.checkComplete(t)

@@ -23,7 +23,7 @@ func TestAdviceOffersCopyFromBeforeRestore(t *testing.T) {
 		v.Engine = v.Restore.EngineAfter("jaco_shop_data")
 		w := &Witness{
 			View:   &View{Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}}},
-			Format: cluster.FormatRelease4, Cluster: cluster.Era{ID: "self", Since: at(0)}, Now: at(5), IsMember: func(string) bool { return true },
+			Format: cluster.FormatNewest, Cluster: cluster.Era{ID: "self", Since: at(0)}, Now: at(5), IsMember: func(string) bool { return true },
 			Records: []cluster.Backup{{Deployment: "shop", Volume: "data", Listing: cluster.BackupListing{At: at(4)}, Entries: []cluster.BackupEntry{
 				{At: at(2), Branch: 1, Verification: restored}, {At: at(1), Branch: 1, Verification: cluster.VerifiedReadBack},
 			}}},

@@ -11,7 +11,6 @@ import (
 // TestHoldsVolume checks that only the node with the live copy may write a volume's backup record.
 func TestHoldsVolume(t *testing.T) {
 	s := clustertest.Initialized(t)
-	s.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	revision := func(volume desired.Volume) *desired.Deployment {
 		return &desired.Deployment{Name: "shop", Volumes: []desired.Volume{volume}}
 	}

@@ -31,7 +31,7 @@ func TestCommitsSince(t *testing.T) {
 	}
 	r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
 	// The commits stay in the state much longer than their files.
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	stored, _ := r.Objects.IDs()
 	retired := slices.DeleteFunc(stored, func(id signing.Hash) bool {
 		o, _ := r.Objects.Object(id)

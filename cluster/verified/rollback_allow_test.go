@@ -78,7 +78,6 @@ func TestRollbackKeepsRoutesRestricted(t *testing.T) {
 			func(d *desired.Deployment) { d.Routes = allowRoutes(test.after, 81) })
 		status.Kept = nil
 		newest := v.Deployments["shop"]
-		newest.Rules = signing.RulesRelease7
 		if test.change != nil {
 			test.change(newest, &status)
 		}

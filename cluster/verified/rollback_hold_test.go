@@ -52,7 +52,7 @@ func TestEndsRollback(t *testing.T) {
 	} {
 		for _, common := range []string{"", "other.env images.env "} { // the worker then has the tags in its environment
 			w := Withdrawal{Target: editedShop(t, common), Withdrawn: editedShop(t, common+c.withdrawn)}
-			if ends := w.EndsWith(editedShop(t, common+c.next), signing.RulesRelease7); ends != c.ends {
+			if ends := w.EndsWith(editedShop(t, common+c.next), newestRules); ends != c.ends {
 				t.Errorf("%s, with the edits %q: EndsWith = %t", c.name, common, ends)
 			}
 		}
@@ -69,10 +69,10 @@ func TestWithdrawnDigestUnderAnotherTag(t *testing.T) {
 		rules                 signing.Rules
 		ends                  bool
 	}{
-		{"the withdrawn digest", "bad@2", "again@2", signing.RulesRelease7, false},
-		{"the withdrawn digest beside older nodes", "bad@2", "again@2", signing.RulesRelease6, true},
-		{"another digest under the withdrawn tag", "bad@2", "bad@3", signing.RulesRelease7, true},
-		{"a revert of a change of only the tag", "bad@1", "good@1", signing.RulesRelease7, true},
+		{"the withdrawn digest", "bad@2", "again@2", newestRules, false},
+		{"the withdrawn digest under old rules", "bad@2", "again@2", signing.RulesRelease6, true},
+		{"another digest under the withdrawn tag", "bad@2", "bad@3", newestRules, true},
+		{"a revert of a change of only the tag", "bad@1", "good@1", newestRules, true},
 	} {
 		w := Withdrawal{Target: shop("good@1"), Withdrawn: shop(c.withdrawn)}
 		if ends := w.EndsWith(shop(c.next), c.rules); ends != c.ends {

@@ -31,7 +31,10 @@ func TestRollbackDoesNotTakeRoutesBack(t *testing.T) {
 		"a wildcard of the environment":   {earlier: login, other: wildcard, sameEnvironment: true, served: true},
 	} {
 		revision := func(id byte, routes ...desired.Route) *Accepted {
-			return &Accepted{Revision: signing.Hash{id}, Environment: "staging", Allowed: test.allowed, Desired: &desired.Deployment{Routes: routes}}
+			return &Accepted{
+				Revision: signing.Hash{id}, Rules: newestRules, Environment: "staging", Allowed: test.allowed,
+				Desired: &desired.Deployment{Routes: routes},
+			}
 		}
 		other := revision(3, test.other)
 		if !test.sameEnvironment {

@@ -35,7 +35,7 @@ func shopRevision(n byte, previous *Accepted, change func(d *desired.Deployment)
 		s := &d.Services[i]
 		s.SpecHash, s.Container.Image = fmt.Sprint(s.Name, n), fmt.Sprint(s.Name, ":", n)
 	}
-	return &Accepted{Name: "shop", Revision: signing.Hash{n}, Desired: d, Previous: previous}
+	return &Accepted{Name: "shop", Revision: signing.Hash{n}, Rules: newestRules, Desired: d, Previous: previous}
 }
 
 // heldShop returns a view in which revision 2 is held and db is kept at it.
@@ -128,20 +128,12 @@ func TestKeptRevisionMustBeAccepted(t *testing.T) {
 	}
 }
 
-func TestRollbackRecordsNeedFormat(t *testing.T) {
+func TestRollbackRecordsAreStored(t *testing.T) {
 	_, status := heldShop(nil, nil)
 	status.Kept[0].Starting = signing.Hash{3}
 	gate := cluster.Service{Deployment: "shop", Name: "migrate", NextSerial: 8, RerunFrom: 7, GateData: []cluster.DataBranch{{DockerName: "restored", Branch: 5}}}
 	plans := []*cluster.ApplyPlan{{Deployments: []cluster.DeploymentStatus{status}}, {Services: []cluster.Service{gate}}}
-	r := clustertest.NewRig(t)
-	r.Must(clustertest.Init())
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease2})
-	for _, plan := range plans {
-		if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != 9 {
-			t.Errorf("in format 8: %v, format %d", err, cluster.FormatOf(plan))
-		}
-	}
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
+	r := clustertest.Initialized(t)
 	for _, plan := range plans {
 		r.Must(plan)
 	}

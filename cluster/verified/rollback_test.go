@@ -1,20 +1,20 @@
 package verified
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
+
+var newestRules = cluster.RulesOf(cluster.FormatNewest)
 
 // TestInForce checks that a rolled-back revision is replaced by the converged revision, and that
 // nothing else in the view changes.
 func TestInForce(t *testing.T) {
 	revision := func(n byte, before *Accepted) *Accepted {
-		return &Accepted{Name: "shop", Revision: signing.Hash{n}, Desired: &desired.Deployment{Name: "shop"}, Previous: before}
+		return &Accepted{Name: "shop", Revision: signing.Hash{n}, Rules: newestRules, Desired: &desired.Deployment{Name: "shop"}, Previous: before}
 	}
 	view := func(a *Accepted) *View {
 		return &View{Deployments: map[string]*Accepted{"shop": a, "blog": {Name: "blog"}}}
@@ -43,20 +43,5 @@ func TestInForce(t *testing.T) {
 		if got := same.InForce(taken(2)); got != same {
 			t.Errorf("%s: %+v", name, got.Deployments["shop"])
 		}
-	}
-}
-
-// TestRollbackFormat checks that a rollback cannot be recorded before FormatRelease2.
-func TestRollbackFormat(t *testing.T) {
-	r := clustertest.NewRig(t)
-	r.Must(clustertest.Init())
-	plan := &cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", RolledBack: signing.Hash{1}, Failure: "web: it crashed"}}}
-	if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != 4 {
-		t.Errorf("in the first format: %v, format %d", err, cluster.FormatOf(plan))
-	}
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease2})
-	r.Must(plan)
-	if got, _ := r.State.Read().DeploymentStatus("shop"); got.RolledBack != (signing.Hash{1}) || got.Failure != "web: it crashed" {
-		t.Errorf("recorded %+v", got)
 	}
 }

@@ -94,7 +94,6 @@ func TestSecretGrants(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := clustertest.Initialized(t)
-			s.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 			for _, command := range test.commands {
 				s.Must(command)
 			}
@@ -123,7 +122,6 @@ func TestOnlyIngressNodesGetTheACMEKey(t *testing.T) {
 
 func TestReplicaMayListBackupsAfterGiveUp(t *testing.T) {
 	s := clustertest.Initialized(t)
-	s.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	s.Must(&cluster.ApplyPlan{Create: []cluster.Replica{{
 		ID: cluster.ReplicaID("0123456789abcdef", "blog", "web", 1, 1), Deployment: "blog", Service: "web", Slot: 1, Serial: 1, Node: "node-1",
 		Revision: signing.Hash{1}, SpecHash: strings.Repeat("a", 64), Phase: cluster.Assigned,

@@ -11,7 +11,6 @@ import (
 
 func TestUnrecordedRevocations(t *testing.T) {
 	r := clustertest.Initialized(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	read := cluster.Token{ID: "0000000000000001", Kind: cluster.TokenRead, Hash: [32]byte{1}, ExpiresAt: r.Now.Add(time.Hour), Name: "ci", Owner: "alice", Node: "node-2"}
 	join := read
 	join.ID, join.Kind, join.Name, join.Checkpoint = "0000000000000002", cluster.TokenJoin, "new-node", []byte("checkpoint")

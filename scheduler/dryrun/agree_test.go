@@ -153,7 +153,7 @@ func (f *fleet) check(name, refused string, p *dryrun.Plan) {
 // checkView compares revisions, problems and volumes.
 func (f *fleet) checkView(name string, old *verified.View, p *dryrun.Plan) {
 	f.t.Helper()
-	view := f.verifier.View()
+	view := f.verifier.View().WithoutRemoved(func(string) bool { return false })
 	for deployment, a := range view.Deployments {
 		changes := slices.ContainsFunc(p.Deployments, func(d dryrun.Deployment) bool { return d.Name == deployment })
 		was := old.Deployments[deployment]

@@ -24,7 +24,8 @@ func TestPlanShowsCorrectedResult(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		in.State.View.Rules, in.State.View.Deployments["shop"].Desired = signing.RulesChanges, legacy
+		in.State.View.Deployments["shop"].Desired = legacy
+		in.State.View.Deployments["shop"].Rules = signing.RulesWholeFile
 	}
 	if p := offline(t, before, before, upgraded); len(p.Deployments) > 0 {
 		t.Errorf("without a commit, the plan has %+v", p.Deployments)

@@ -15,10 +15,6 @@ import (
 // newHostFleet returns a fleet whose deployment blog may mount host paths and devices.
 func newHostFleet(t *testing.T) *fleet {
 	f := newFleet(t)
-	f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
-	for _, node := range []string{"node-1", "node-2", "node-3"} {
-		f.apply(&cluster.ReportVolumes{Node: node, Complete: true})
-	}
 	f.write("trust.yaml", fmt.Sprintf(fleetFile, 2)+"  - {deployment: blog, privileges: [\"bind:/srv/**\", devices, \"network:lan\"]}\n")
 	f.push()
 	return f

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing/fstest"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -328,7 +327,7 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 		a := old.Deployments[name]
 		if before[name].Tree != after[name].Tree {
 			a = &verified.Accepted{Name: name, Revision: view.Commit, Claim: view.Claim, ClaimIndex: view.ClaimIndex, Desired: d, RequestedAt: w.now}
-			a.Rules = cluster.RulesOf(w.fixed.Format)
+			a.Rules = view.Rules
 			if previous := old.Deployments[name]; previous != nil {
 				a.Previous = new(*previous)
 				a.Previous.Leaving, a.Previous.Removed = false, false
@@ -341,12 +340,12 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 	}
 	view.LeftVolumes = claimcheck.Renaming{
 		Runs:   runs,
-		Before: before, After: after, Commit: view.Commit, Rules: cluster.RulesOf(w.fixed.Format), Environments: view.Environments,
+		Before: before, After: after, Commit: view.Commit, Rules: view.Rules, Environments: view.Environments,
 		Old: func(name string) *desired.Deployment { return was[name] }, New: func(name string) *desired.Deployment { return is[name] },
 	}.Left(old.LeftVolumes)
 	for _, l := range view.LeftVolumes {
 		a := old.Deployments[l.From]
-		if w.fixed.Format >= cluster.FormatRelease5 && a != nil && view.Deployments[l.From] == nil && runs(l.From) {
+		if a != nil && view.Deployments[l.From] == nil && runs(l.From) {
 			removed := *a
 			removed.Leaving, removed.Removed = true, true
 			view.Deployments[l.From] = &removed

@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // TestEveryShortHistory pushes every series of a few commits to a cluster with two nodes. It uses the real compiler,
@@ -31,26 +32,25 @@ import (
 // A recovery returns to the state from before the last commit, because each switch of data starts a state backup.
 // TestDataSafety covers backups, the marks on disks, crashes and timing.
 func TestEveryShortHistory(t *testing.T) {
-	const newest = cluster.FormatNewest
 	commits, pairs := 3, 2
 	if testing.Short() {
 		commits, pairs = 2, 1
 	}
 	bounds := []bound{
-		{commits + 1, 1, newest, "names", "a volume"},
-		{pairs, 2, newest, "names", "a volume"},
-		{commits, 1, cluster.FormatRelease4, "names", "a volume"},
+		{commits + 1, 1, "names", "a volume"},
+		{pairs, 2, "names", "a volume"},
+		{commits, 1, "names", oldVolume},
 	}
 	for _, storage := range []string{"a volume", "a host path", "driver_opts"} {
 		for _, subject := range []string{"mounts", "destinations"} {
-			bounds = append(bounds, bound{commits, 1, newest, subject, storage}, bound{pairs, 2, newest, subject, storage})
+			bounds = append(bounds, bound{commits, 1, subject, storage}, bound{pairs, 2, subject, storage})
 		}
 	}
 	for _, storage := range []string{"a volume", "a host path"} {
-		bounds = append(bounds, bound{commits, 1, newest, "images", storage}, bound{pairs, 2, newest, "images", storage})
+		bounds = append(bounds, bound{commits, 1, "images", storage}, bound{pairs, 2, "images", storage})
 	}
 	for _, b := range bounds {
-		t.Run(fmt.Sprintf("%d commits of %d edits of %s on %s in format %d", b.commits, b.edits, b.subject, b.storage, b.format), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%d commits of %d edits of %s on %s", b.commits, b.edits, b.subject, b.storage), func(t *testing.T) {
 			t.Parallel()
 			counts := b.explore(t)
 			t.Log(counts)
@@ -69,10 +69,12 @@ func TestEveryShortHistory(t *testing.T) {
 // maxNeedlessPercent limits the share of the histories that end in a needless hold.
 const maxNeedlessPercent = 2
 
+// oldVolume is a value of bound.storage: a volume that release 0.4 has created.
+const oldVolume = "an old volume"
+
 // bound selects a set of histories.
 type bound struct {
 	commits, edits int
-	format         uint32
 	subject        string // of the edits
 	storage        string // on which the database starts
 }
@@ -84,14 +86,14 @@ func (b bound) explore(t *testing.T) map[string]int {
 	}[b.subject]
 	e := &explorer{t: t, compiler: compiler{}, edits: combined(edits, b.edits), counts: map[string]int{}}
 	e.editsMounts, e.hasOtherApp = b.subject != "names", b.subject == "images"
-	if b.format < cluster.FormatRelease5 { // without stored bindings, an inherited none is known only for one rename
-		e.edits = slices.DeleteFunc(e.edits, func(change edit) bool { return change.name == "from none" })
-	}
 	db := app{folder: "shop", service: "db", volume: "data", path: "/data", target: "/data", driverOpts: b.storage == "driver_opts"}
-	if b.storage != "a volume" {
+	if b.storage != "a volume" && b.storage != oldVolume {
 		db.hostPath = "/srv/a"
 	}
-	root := e.start(b.format, db)
+	root := e.start(db)
+	if b.storage == oldVolume {
+		root = e.upgrade(root)
+	}
 	clear(e.counts)
 	e.walk(root, b.commits)
 	return e.counts
@@ -130,7 +132,7 @@ func TestLongerHistories(t *testing.T) {
 	} {
 		for _, history := range histories {
 			e := &explorer{t: t, compiler: compiler{}, counts: map[string]int{}, editsMounts: true}
-			b := e.start(cluster.FormatNewest, app{folder: "shop", service: "db", volume: "data", path: "/data", target: "/data", hostPath: hostPath})
+			b := e.start(app{folder: "shop", service: "db", volume: "data", path: "/data", target: "/data", hostPath: hostPath})
 			for name := range strings.SplitSeq(history, "; ") {
 				next := b.layout
 				edits[slices.IndexFunc(edits, func(change edit) bool { return change.name == name })].apply(&next)
@@ -146,7 +148,7 @@ func TestLongerHistories(t *testing.T) {
 // TestHeldCopyDelaysNoRename renames a folder and copies it. Only the second writer waits.
 func TestHeldCopyDelaysNoRename(t *testing.T) {
 	e := &explorer{t: t, compiler: compiler{}, counts: map[string]int{}, editsMounts: true}
-	b := e.start(cluster.FormatNewest, app{folder: "shopdb", service: "db", volume: "data", path: "/data", target: "/data", hostPath: "/srv/a"})
+	b := e.start(app{folder: "shopdb", service: "db", volume: "data", path: "/data", target: "/data", hostPath: "/srv/a"})
 	next := b.layout
 	next[appDB].folder = "orders"
 	next.copyTo("second")
@@ -207,7 +209,7 @@ type branch struct {
 	leftRows  bool // some rows have gone out of use, other than by a switch within their deployment
 }
 
-func (e *explorer) start(format uint32, db app) branch {
+func (e *explorer) start(db app) branch {
 	in := scheduler.Input{ClusterID: "0123456789abcdef", Format: cluster.FormatNewest, Index: 5, Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
 	for _, name := range []string{"node-1", "node-2"} {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
@@ -215,10 +217,10 @@ func (e *explorer) start(format uint32, db app) branch {
 	}
 	settings, _ := desired.ParseCluster([]byte(backupTargets))
 	b := branch{sim: *newSimulation(in), view: &verified.View{Cluster: *settings, Environments: []string{"prod", "staging"}}, nextRow: 1}
+	b.view.Rules = newestRules
 	for i := range b.layout {
 		b.layout[i].absent = true
 	}
-	b.sim.fixed.Format = format // the state accepts the newest format, so that a history can upgrade
 	first := b.layout
 	first[appDB] = db
 	first[appWeb] = app{folder: "shop", service: "web", volume: "uploads", path: "/uploads", target: "/uploads"}
@@ -231,7 +233,7 @@ func (e *explorer) start(format uint32, db app) branch {
 	return b
 }
 
-// walk explores all continuations with the given number of commits. A recovery or an upgrade counts as a commit.
+// walk explores all continuations with the given number of commits. A recovery counts as a commit.
 func (e *explorer) walk(b branch, commits int) {
 	if commits == 0 {
 		return
@@ -256,12 +258,6 @@ func (e *explorer) walk(b branch, commits int) {
 		// If one commit moves and copies the database, either can continue its data, and later edits are edits of the other.
 		movesAndCopies := next[appDB].folder != b.layout[appDB].folder && next[appCopy].absent != b.layout[appCopy].absent
 		if after, ok := e.push(b, change.name, next); ok && e.checkHolds(&b, &after) && !movesAndCopies {
-			e.walk(after, commits-1)
-		}
-	}
-	if b.sim.fixed.Format < cluster.FormatNewest {
-		e.counts["histories"]++
-		if after, ok := e.upgrade(b); ok && e.checkRemedies(after) {
 			e.walk(after, commits-1)
 		}
 	}
@@ -320,17 +316,24 @@ func (e *explorer) push(b branch, name string, next layout) (branch, bool) {
 	return b, true
 }
 
-// upgrade switches to the newest log format, which must not replace a replica.
-func (e *explorer) upgrade(b branch) (branch, bool) {
+// upgrade continues from the data of release 0.4, which has old rules and no bindings. That must not replace a replica.
+func (e *explorer) upgrade(b branch) branch {
 	before := b.sim.running()
-	b.trace, b.sim.fixed.Format, b.earlier = append(slices.Clip(b.trace), "upgrade"), cluster.FormatNewest, nil
+	for _, a := range b.view.Deployments {
+		a.Rules = signing.RulesChanges
+	}
+	volumes := slices.Clone(b.sim.state.Volumes())
+	for i := range volumes {
+		volumes[i].Binding = cluster.Binding{}
+	}
+	b.sim.store(cluster.Records{Volumes: volumes})
 	if !e.settle(&b) {
-		return b, false
+		e.t.FailNow()
 	}
 	if replaced := changes(before, b.sim.running()); len(replaced) > 0 {
-		return b, e.failf(&b, "restart", "%+v", replaced)
+		e.t.Fatalf("the upgrade has replaced replicas: %+v", replaced)
 	}
-	return b, true
+	return b
 }
 
 // recover restores the earlier state on machines that have kept their volumes.
@@ -511,7 +514,7 @@ func (e *explorer) checkHolds(before, b *branch) bool {
 		e.countNeedlessHold(b)
 	}
 	for i, a := range b.layout {
-		isHeld := !a.absent && holds[a.folder] != nil && b.sim.fixed.Format >= cluster.FormatRelease5
+		isHeld := !a.absent && holds[a.folder] != nil
 		if isHeld && !isShared && before.runs[i] && !b.runs[i] {
 			return e.failf(b, "stopped", "app %d does not run: %v", i, holds)
 		}

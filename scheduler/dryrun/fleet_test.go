@@ -56,11 +56,11 @@ allow:
 
 func newFleet(t *testing.T) *fleet {
 	t.Helper()
-	return newFleetUnder(t, cluster.RulesOf(cluster.FormatNewest))
+	return newFleetAt(t, cluster.FormatNewest)
 }
 
-// newFleetUnder returns a fleet that was created by the release with the given rules.
-func newFleetUnder(t *testing.T, rules signing.Rules) *fleet {
+// newFleetAt returns a fleet that was created by the release with the given log format.
+func newFleetAt(t *testing.T, format uint32) *fleet {
 	t.Helper()
 	git := rig.StartGit(t)
 	f := &fleet{
@@ -80,10 +80,12 @@ func newFleetUnder(t *testing.T, rules signing.Rules) *fleet {
 		Meta: cluster.Meta{ID: fleetID, Name: "test", CA: []byte("pem"), Repo: cluster.Repo{URL: bare, Branch: "main"}, Anchor: anchor},
 		Node: newNode("node-1"),
 	})
+	f.apply(&cluster.SetFormat{Format: format})
 	f.apply(&cluster.UpdateNode{Node: newNode("node-2")})
 	f.apply(&cluster.UpdateNode{Node: newNode("node-3")})
 	for i, name := range []string{"node-1", "node-2", "node-3"} {
 		f.apply(&cluster.ReportMesh{Node: name, PublicKey: [32]byte{byte(1 + i)}, Port: 51820, Mode: "kernel"})
+		f.apply(&cluster.ReportVolumes{Node: name, Complete: true})
 	}
 	f.load()
 	dir := filepath.Join(t.TempDir(), "trust")
@@ -92,7 +94,7 @@ func newFleetUnder(t *testing.T, rules signing.Rules) *fleet {
 	}
 	store := rig.Must[*verifier.Store](t)(verifier.OpenStore(dir))
 	record := rig.Must[*verifier.Record](t)(store.Load())
-	record.Rules = rules
+	record.Rules = cluster.RulesOf(format)
 	if err := store.Save(record); err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -144,20 +145,21 @@ func TestDeeperRollbackDuringHold(t *testing.T) {
 	f.wantSameReplicas(before)
 }
 
-// TestHoldSurvivesUpgrade holds a restore under a format in which the hold overwrites the rollback.
+// TestHoldSurvivesUpgrade starts from a record of release 0.6, in which the hold of a restore has overwritten the rollback.
 func TestHoldSurvivesUpgrade(t *testing.T) {
-	f := newWriterFleetAt(t, cluster.FormatRelease6, blogRelease("web:1"))
+	f := newWriterFleet(t, blogRelease("web:1"))
 	f.deploy(blogRelease(brokenImage))
 	failed := f.blogRecord().RolledBack
 	f.deploy(restoringRelease(brokenImage))
 	before := f.running()
-	if needs := cluster.FormatOf(&cluster.ApplyPlan{Deployments: f.state.Read().DeploymentStatuses()}); needs > cluster.FormatRelease6 {
-		t.Errorf("the hold needs format %d", needs)
-	}
-	f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
+	stored := f.blogRecord()
+	stored.RolledBack = signing.Hash{}
+	stored.Failure = ""
+	stored.FailedService = ""
+	stored.FailedReplica = ""
+	f.apply(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{stored}})
 	for _, notes := range []string{"first", "second"} {
-		// The verifier of a new cluster applies the newest rules in every format.
-		f.verifier.View().Deployments["blog"].Find(failed).Rules = cluster.RulesOf(cluster.FormatRelease6)
+		f.verifier.View().Deployments["blog"].Find(failed).Rules = signing.RulesRelease6
 		f.settleDisks()
 		f.wantBlogState(verified.Held)
 		f.wantHeld("blog", verified.WouldRepeatRelease, "undo the changes of web")

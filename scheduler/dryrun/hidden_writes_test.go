@@ -39,7 +39,7 @@ func newHistory(t *testing.T, file string) *history {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
 	}
-	h := &history{t: t, view: &verified.View{Deployments: map[string]*verified.Accepted{}, Rules: signing.RulesChanges}, world: newSimulation(in)}
+	h := &history{t: t, view: &verified.View{Deployments: map[string]*verified.Accepted{}, Rules: newestRules}, world: newSimulation(in)}
 	h.apply(file)
 	return h
 }
@@ -383,9 +383,14 @@ func TestRenameOfEverythingIsHeld(t *testing.T) {
 	const renamed = "services: {pg: {image: \"db:1\", volumes: [\"files:/pg\"]}}\nvolumes: {files: {%s}}\n"
 	h := newHistory(t, database(1, ""))
 	h.want(h.push(fmt.Sprintf(renamed, "")), "node-1/jaco_shop_data", "", "would be held", "`x-jaco-from: shop/data`")
-	h.want(h.push(fmt.Sprintf(renamed, "x-jaco-from: none, x-jaco-prune: true")), "node-2/jaco_shop_files", "node-1/jaco_shop_data any",
+	leaving := func(file, target string) string {
+		return strings.Replace(file, "volumes: [", "x-jaco-leave-data: ["+target+"], volumes: [", 1)
+	}
+	empty := fmt.Sprintf(renamed, "x-jaco-from: none, x-jaco-prune: true")
+	h.want(h.push(empty), "node-1/jaco_shop_data", "", "would be held", "`x-jaco-leave-data: [/data]`")
+	h.want(h.push(leaving(empty, "/data")), "node-2/jaco_shop_files", "node-1/jaco_shop_data any",
 		"only in jaco_shop_data on node node-1 will no longer be visible; that copy is kept")
-	h.want(h.push(database(1, "x-jaco-restore: none")), "node-1/jaco_shop_data", "node-2/jaco_shop_files any",
+	h.want(h.push(leaving(database(1, "x-jaco-restore: none"), "/pg")), "node-1/jaco_shop_data", "node-2/jaco_shop_files any",
 		"only in jaco_shop_files on node node-2 will no longer be visible; that copy is deleted")
 }
 

@@ -5,16 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/jaco-sh/jaco/cluster"
 )
 
 func TestPlanOfHostPaths(t *testing.T) {
 	f := newFleet(t)
-	f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
-	for _, node := range []string{"node-1", "node-2", "node-3"} {
-		f.apply(&cluster.ReportVolumes{Node: node, Complete: true})
-	}
 	f.write("trust.yaml", fmt.Sprintf(fleetFile, 2)+"  - {deployment: blog, privileges: [\"bind:/srv/db\"]}\n")
 	f.push()
 	compose := func(options string) {
@@ -66,10 +60,6 @@ func TestPlanOfHostPaths(t *testing.T) {
 // TestSwitchBetweenHostPathAndVolume follows "Replace a host path with a volume" in docs/data/host-paths.md.
 func TestSwitchBetweenHostPathAndVolume(t *testing.T) {
 	f := newFleet(t)
-	f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
-	for _, node := range []string{"node-1", "node-2", "node-3"} {
-		f.apply(&cluster.ReportVolumes{Node: node, Complete: true})
-	}
 	f.write("trust.yaml", fmt.Sprintf(fleetFile, 2)+"  - {deployment: blog, privileges: [\"bind:/srv/**\"]}\n")
 	f.push()
 	const hidesPath = "will no longer see the data in host path /srv/db at /d"

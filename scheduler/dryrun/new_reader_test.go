@@ -6,7 +6,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -15,11 +14,7 @@ func TestNewReaderReplacesNothing(t *testing.T) {
 	const file = "deployments/shop/db.sops.env"
 	secret := string(rig.Must[[]byte](t)(os.ReadFile("../../desired/sops/testdata/other-recipient/db.sops.env")))
 	for _, format := range []uint32{cluster.FormatRelease7, cluster.FormatNewest} {
-		f := newFleetUnder(t, cluster.RulesOf(format))
-		f.apply(&cluster.SetFormat{Format: format})
-		for _, node := range []string{"node-1", "node-2", "node-3"} {
-			f.apply(&cluster.ReportVolumes{Node: node, Complete: true})
-		}
+		f := newFleetAt(t, format)
 		f.write(file, secret)
 		f.write("deployments/shop/compose.yaml", `services:
   db: {image: "pg:1", secrets: [db]}
@@ -34,7 +29,7 @@ secrets: {db: {file: db.sops.env}}
 		}
 		if format != cluster.FormatNewest {
 			f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
-			f.verifyUntil("the new rules", func(v *verified.View) bool { return v.Rules == signing.RulesRelease8 })
+			f.verifyUntil("the new rules", func(v *verified.View) bool { return v.Rules == cluster.RulesOf(cluster.FormatNewest) })
 		}
 
 		f.write(file, secret+"sops_age__list_9__map_enc=key\nsops_age__list_9__map_recipient=age1new\n")

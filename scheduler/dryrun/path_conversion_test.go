@@ -15,10 +15,6 @@ import (
 // newPathFleet returns a cluster in which blog/db has data in /srv/db, and a removed deployment has left a volume named data.
 func newPathFleet(t *testing.T) (f *fleet, mountData func(settings string)) {
 	f = newFleet(t)
-	f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
-	for _, node := range []string{"node-1", "node-2", "node-3"} {
-		f.apply(&cluster.ReportVolumes{Node: node, Complete: true})
-	}
 	f.apply(&cluster.ReportVolumes{Node: "node-3", Complete: true, Volumes: []cluster.VolumeReport{{DockerName: "jaco_old_data", Deployment: "old", Name: "data"}}})
 	f.write("trust.yaml", fmt.Sprintf(fleetFile, 2)+"  - {deployment: blog, privileges: [\"bind:/srv/db\"]}\n")
 	f.push()

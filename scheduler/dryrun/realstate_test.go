@@ -38,6 +38,8 @@ type realCluster struct {
 	attempts, stops int
 }
 
+var newestRules = cluster.RulesOf(cluster.FormatNewest)
+
 const backupTargets = "backup: {targets: {main: {path: /backups}}}\n"
 
 func newRealCluster(t *testing.T, file string) *realCluster {
@@ -49,13 +51,13 @@ func newRealCluster(t *testing.T, file string) *realCluster {
 	}
 	c := &realCluster{
 		t: t, state: state, now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC),
-		view: &verified.View{Deployments: map[string]*verified.Accepted{}, Cluster: *settings},
+		view: &verified.View{Rules: newestRules, Deployments: map[string]*verified.Accepted{}, Cluster: *settings},
 	}
 	c.apply(&cluster.InitCluster{
 		Meta: cluster.Meta{ID: "0123456789abcdef", Name: "jaco", CA: []byte("ca"), Anchor: [20]byte{1}, Repo: cluster.Repo{URL: "/srv/fleet.git", Branch: "main"}},
 		Node: cluster.Node{Name: "n1", Address: "10.0.0.1:7000", State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30},
 	})
-	c.apply(&cluster.SetFormat{Format: cluster.FormatRelease3})
+	c.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	c.apply(&cluster.ReportMesh{Node: "n1", PublicKey: sha256.Sum256([]byte("n1")), Port: 51820, Mode: "kernel"})
 	c.apply(&cluster.ReportVolumes{Node: "n1", Complete: true})
 	c.push(file)
@@ -102,7 +104,8 @@ func (c *realCluster) push(file string) *Plan {
 	}
 	c.claim()
 	c.tree, c.view.Deployments["shop"] = tree, &verified.Accepted{
-		Name: "shop", Revision: signing.Hash{byte(c.view.Claim)}, Claim: c.view.Claim, ClaimIndex: c.view.ClaimIndex, Desired: d, Previous: c.view.Deployments["shop"],
+		Name: "shop", Revision: signing.Hash{byte(c.view.Claim)}, Claim: c.view.Claim, ClaimIndex: c.view.ClaimIndex,
+		Desired: d, Previous: c.view.Deployments["shop"], Rules: c.view.Rules,
 	}
 	c.settle()
 	return plan

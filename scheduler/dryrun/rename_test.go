@@ -33,7 +33,6 @@ func newRenameFleet(t *testing.T) *renameFleet {
 	t.Helper()
 	f := &renameFleet{fleet: newFleet(t), version: 1}
 	f.bob = rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "bob", "ed25519"))
-	f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	for _, n := range f.state.Read().Nodes() {
 		f.apply(&cluster.ReportVolumes{Node: n.Name, Complete: true})
 	}

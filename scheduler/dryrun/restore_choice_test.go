@@ -47,7 +47,6 @@ func TestUsedLatestIsReported(t *testing.T) {
 	const line = "x-jaco-restore: {backup: latest, volume: shop/files}"
 	for remedy, keeps := range []bool{false, true} {
 		c := newRealCluster(t, one)
-		c.apply(&cluster.SetFormat{Format: cluster.FormatRelease4})
 		backUp := func() {
 			c.apply(&cluster.ReportBackupList{
 				Node: "n1", Name: cluster.DataName{Deployment: "shop", Volume: "files"}, DockerName: "jaco_shop_files", Target: "main",

@@ -3,8 +3,6 @@ package dryrun
 import (
 	"strings"
 	"testing"
-
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // TestPlanOfRestoreUnderFormerName checks the plan for a renamed volume whose backup is of another Docker volume.
@@ -26,6 +24,5 @@ func TestPlanOfRestoreUnderFormerName(t *testing.T) {
 // TestRestoreFromFormerDeploymentNeedsNoPrivilege covers a folder that was renamed under the same rules.
 func TestRestoreFromFormerDeploymentNeedsNoPrivilege(t *testing.T) {
 	c := withBackup(t)
-	c.view.Rules = signing.RulesChanges
 	c.push(database(1, "x-jaco-restore: {backup: latest, volume: blog/data}")) // fails the test if the plan refuses it
 }

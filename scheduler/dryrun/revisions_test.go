@@ -17,7 +17,6 @@ func TestPlanDuringRequestedRollback(t *testing.T) {
 		return fmt.Sprintf("services: {web: {image: 'web:%d', environment: {MODE: %s}}}\n", tag, mode)
 	}
 	h := newHistory(t, web("good", 1))
-	h.view.Rules = signing.RulesRelease5
 	h.apply(web("wrong", 1))
 	recorded, _ := h.world.state.DeploymentStatus("shop")
 	back, err := (&verified.Rollbacks{View: h.view, Status: recorded}).To(recorded.Releases[0])
@@ -39,7 +38,6 @@ func TestPlanDuringRequestedRollback(t *testing.T) {
 func TestPlanOfRevertDuringRollback(t *testing.T) {
 	const good, bad = "services: {web: {image: 'web:1'}}\n", "services: {web: {image: 'web:2'}}\n"
 	h := newHistory(t, good)
-	h.view.Rules = signing.RulesRelease7
 	h.apply(bad)
 	recorded, _ := h.world.state.DeploymentStatus("shop")
 	back, err := (&verified.Rollbacks{View: h.view, Status: recorded}).To(recorded.Releases[0])
@@ -55,7 +53,6 @@ func TestPlanOfRevertDuringRollback(t *testing.T) {
 func TestPlanDuringRollbackWithHold(t *testing.T) {
 	web := func(tag int) string { return fmt.Sprintf("services: {web: {image: 'web:%d'}}\n", tag) }
 	h := newHistory(t, web(1))
-	h.view.Rules = signing.RulesRelease7
 	h.apply(web(2))
 	recorded, _ := h.world.state.DeploymentStatus("shop")
 	back, err := (&verified.Rollbacks{View: h.view, Status: recorded}).To(recorded.Releases[0])
@@ -75,7 +72,7 @@ func TestPlanDuringRollbackWithHold(t *testing.T) {
 	}
 	h.tree = shopTree(t, web(3))
 	h.view.Deployments["shop"] = &verified.Accepted{
-		Name: "shop", Revision: signing.Hash{0xff}, Rules: signing.RulesRelease7, Desired: byBot, Previous: h.view.Deployments["shop"],
+		Name: "shop", Revision: signing.Hash{0xff}, Rules: newestRules, Desired: byBot, Previous: h.view.Deployments["shop"],
 	}
 	p = h.push(web(3) + "# a comment\n")
 	if len(p.Replicas) > 0 || !strings.Contains(strings.Join(p.Warnings, "\n"), "shop stays rolled back") {
@@ -96,7 +93,9 @@ func TestPlanAfterRevisionThatWaitsForBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.tree = shopTree(t, file)
-	h.view.Deployments["shop"] = &verified.Accepted{Name: "shop", Revision: signing.Hash{0xff}, Desired: waiting, Previous: h.view.Deployments["shop"]}
+	h.view.Deployments["shop"] = &verified.Accepted{
+		Name: "shop", Revision: signing.Hash{0xff}, Rules: newestRules, Desired: waiting, Previous: h.view.Deployments["shop"],
+	}
 
 	p := h.push(update(""))
 	if len(p.Replicas) != 1 || p.Replicas[0].Action != ActionReplace || p.Deployments[0].Services[0].Kind != desired.Replaced {

@@ -1,47 +1,12 @@
 package dryrun
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
 )
-
-// TestTotalSizeUnderOldRules checks that the plan counts files as cluster.ReadContent does.
-func TestTotalSizeUnderOldRules(t *testing.T) {
-	tooLarge := func(rules signing.Rules, folders []string, environments ...string) bool {
-		files := twoEnvironments()
-		for _, folder := range folders {
-			for i := range 9 {
-				files[fmt.Sprintf("deployments/shop/%s/%d", folder, i)] = strings.Repeat("x", desired.MaxFileBytes)
-			}
-		}
-		tree := files.tree(t)
-		trust, err := signing.LoadTreeTrust(tree, tree.Root)
-		if err != nil {
-			t.Fatal(err)
-		}
-		state := &scheduler.Input{View: &verified.View{Rules: rules}}
-		p := &planner{Input: Input{Tree: tree, Trust: trust, Environments: environments, State: state}, source: layers{tree}}
-		return p.checkTotalSize() != nil
-	}
-	if !tooLarge(signing.RulesSections, []string{"data"}, "prod", "staging") {
-		t.Error("9 MiB of shared files in two environments are accepted")
-	}
-	if tooLarge(signing.RulesSections, []string{"data"}, "prod") {
-		t.Error("9 MiB of shared files in one environment are refused")
-	}
-	if !tooLarge(signing.RulesSections, []string{"env/prod", "env/staging"}, "prod", "staging") {
-		t.Error("9 MiB in each of two environments are accepted")
-	}
-	if tooLarge(signing.RulesFleetSize, []string{"data"}, "prod", "staging") {
-		t.Error("18 MiB are refused under the new rules")
-	}
-}
 
 func TestFullFleetRefusesOnlyTheNewDeployment(t *testing.T) {
 	p := &planner{

@@ -26,7 +26,7 @@ func database(replicas int, options string) string {
 // unnamed volume of shop.
 func settled(t *testing.T, before *Tree) func(*Input) {
 	return func(in *Input) {
-		view := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}
+		view := &verified.View{Rules: newestRules, Claim: 1, Deployments: map[string]*verified.Accepted{}}
 		for name, unit := range in.Units {
 			if name == signing.ClusterUnit {
 				continue
@@ -35,7 +35,7 @@ func settled(t *testing.T, before *Tree) func(*Input) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			view.Deployments[name] = &verified.Accepted{Name: name, Revision: before.Root, Claim: 1, Desired: d}
+			view.Deployments[name] = &verified.Accepted{Name: name, Rules: newestRules, Revision: before.Root, Claim: 1, Desired: d}
 		}
 		in.State = &scheduler.Input{ClusterID: "0123456789abcdef", Now: in.Now, View: view, Format: cluster.FormatNewest}
 		for _, name := range []string{"node-1", "node-2", "node-3"} {
@@ -93,7 +93,8 @@ func TestPlanNamesData(t *testing.T) {
 			[]string{"keep jaco_shop_data on node-1 (~1.5 GiB, in use)", "keep jaco_shop_db.1_x on node-1 (in use)"}, nil,
 		},
 		"the volume is removed": {
-			[]string{shop, database(1, "")}, []string{shop, strings.Replace(one, "web:", "db:", 1)}, []string{"keep jaco_shop_data on node-1 (~1.5 GiB, in use)"},
+			[]string{shop, database(1, "")}, []string{shop, "services: {db: {image: 'db:1', x-jaco-leave-data: [/data]}}"},
+			[]string{"keep jaco_shop_data on node-1 (~1.5 GiB, in use)"},
 			[]string{"shop/db will no longer see the data in volume jaco_shop_data at /data"},
 		},
 		"the node is removed": {

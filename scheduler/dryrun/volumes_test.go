@@ -28,8 +28,8 @@ func TestPlanOfARenamedFolder(t *testing.T) {
 		{"renamed with its data", func() { move("a", "b", "x-jaco-prune: true, x-jaco-from: a/data") }, "", []string{"jaco_a_data use"}, ""},
 		{"renamed again, with the wrong x-jaco-from", func() { move("b", "c", "x-jaco-from: b/data") }, "invalid", []string{"jaco_a_data keep"}, ""},
 		{"with the right x-jaco-from", func() { move("c", "c", "x-jaco-prune: true, x-jaco-from: a/data") }, "", []string{"jaco_a_data use"}, ""},
-		{"renamed without x-jaco-from", func() { move("c", "d", "") }, "", []string{"jaco_a_data keep", "jaco_d_data make"}, "d would be held"},
-		{"x-jaco-from added", func() { move("d", "d", "x-jaco-prune: true, x-jaco-from: a/data") }, "", []string{"jaco_a_data use", "jaco_d_data keep"}, ""},
+		{"renamed without x-jaco-from", func() { move("c", "d", "") }, "", []string{"jaco_a_data keep"}, "d would wait"},
+		{"x-jaco-from added", func() { move("d", "d", "x-jaco-prune: true, x-jaco-from: a/data") }, "", []string{"jaco_a_data use"}, ""},
 		{"the volume's name claimed by the old folder", func() { f.write("deployments/a/compose.yaml", text) }, "invalid", nil, ""},
 		{"that claim reverted", func() { f.remove("deployments/a") }, "", nil, ""},
 	} {
@@ -50,8 +50,9 @@ func TestPlanOfARenamedFolder(t *testing.T) {
 				t.Errorf("warnings %q, want %q", p.Warnings, c.warning)
 			}
 			f.check(c.name, c.refused, p)
-			if left := len(f.verifier.View().LeftVolumes); c.refused == "" && (left > 0) != (c.warning != "") {
-				t.Errorf("%d volumes are left, warned: %t", left, warned)
+			old := f.verifier.View().Deployments["c"]
+			if keepsRunning := old != nil && old.Removed; keepsRunning != warned {
+				t.Errorf("the old folder keeps running: %t, warned: %t", keepsRunning, warned)
 			}
 		})
 	}

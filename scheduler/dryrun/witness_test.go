@@ -18,7 +18,6 @@ func backedUpDatabase(settings ...string) string {
 func newWitnessCluster(t *testing.T) *realCluster {
 	t.Helper()
 	c := newRealCluster(t, backedUpDatabase())
-	c.apply(&cluster.SetFormat{Format: cluster.FormatRelease4})
 	c.backUp()
 	return c
 }
@@ -98,7 +97,6 @@ func TestGiveUpDoesNotRepeatRestore(t *testing.T) {
 
 func TestRevertToUsedRestoreLineKeepsLiveData(t *testing.T) {
 	c := newWitnessCluster(t)
-	c.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	var lines []string
 	for range 2 {
 		c.loseDisk()
@@ -138,7 +136,6 @@ func TestGiveUpDoesNotStartEmpty(t *testing.T) {
 
 func TestGiveUpFromBeforeRecoveryIsIgnored(t *testing.T) {
 	c := newRealCluster(t, database(1, ""))
-	c.apply(&cluster.SetFormat{Format: cluster.FormatRelease4})
 	c.push(database(0, ""))
 	signed := c.now
 	c.now = c.now.Add(time.Hour)

@@ -23,16 +23,7 @@ type composeFiles map[string]string
 
 // newWriterFleet returns a cluster in which blog and wiki may bind /srv/a and /srv/b.
 func newWriterFleet(t *testing.T, files composeFiles) *fleet {
-	return newWriterFleetAt(t, cluster.FormatNewest, files)
-}
-
-// newWriterFleetAt is newWriterFleet for a log format.
-func newWriterFleetAt(t *testing.T, format uint32, files composeFiles) *fleet {
 	f := newFleet(t)
-	f.apply(&cluster.SetFormat{Format: format})
-	for _, node := range []string{"node-1", "node-2", "node-3"} {
-		f.apply(&cluster.ReportVolumes{Node: node, Complete: true})
-	}
 	f.apply(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "old"}}})
 	policy := fmt.Sprintf(fleetFile, 2)
 	for _, folder := range []string{"blog", "wiki"} {

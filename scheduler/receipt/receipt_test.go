@@ -65,14 +65,16 @@ func newSoak(t *testing.T, services ...desired.Service) *soak {
 	view := &verified.View{Claim: 1, Cluster: desired.Cluster{NoRebalance: true}, Deployments: map[string]*verified.Accepted{
 		"shop": {Name: "shop", Revision: signing.Hash{1}, Claim: 1, Desired: &desired.Deployment{Name: "shop", Services: services}},
 	}}
+	view.Rules = cluster.RulesOf(cluster.FormatNewest)
+	view.Deployments["shop"].Rules = view.Rules
 	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	s := &soak{t: t, state: state, view: view, now: soakStart}
 	s.apply(&cluster.InitCluster{Node: soakNode("node-1"), Meta: cluster.Meta{
 		ID: "0123456789abcdef", Name: "test", CA: []byte("certificate"), Anchor: signing.Hash{1},
 		Repo: cluster.Repo{URL: "/srv/fleet.git", Branch: "main", Owner: "node-1"},
 	}})
-	s.setNode("node-2", cluster.NodeReady, "")
 	s.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
+	s.setNode("node-2", cluster.NodeReady, "")
 	for i, node := range []string{"node-1", "node-2"} {
 		s.apply(&cluster.ReportMesh{Node: node, PublicKey: [32]byte{1, byte(i)}, Port: 51820, Mode: "kernel"})
 		s.apply(&cluster.ReportVolumes{Node: node, Complete: true})
