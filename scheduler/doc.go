@@ -36,8 +36,7 @@
 //     node is removed, until a signed commit gives the data up. Other slots do not wait with it. A
 //     volume starts empty only if no copy of that name can hold data. Services that share a volume
 //     run on one node, while the replicas of one service each have their own copy on their own
-//     node. Before the log format has volume records, the replica records supply the same
-//     information.
+//     node.
 //   - A service that uses another service's network namespace runs on the same node as that
 //     service, and that node must have the data of both.
 //   - Rollouts do not deadlock on resources. If there is no room for two replicas, the old one
@@ -58,7 +57,7 @@
 //     the service's record, not on the leader. No run is started twice, and one run makes up for
 //     all missed ones.
 //   - No decision depends on the text of a reason, only on its code. testdata/wording.golden shows
-//     the texts, including the prefixes that older log formats require.
+//     the texts.
 //
 // # Files
 //

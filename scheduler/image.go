@@ -23,11 +23,9 @@ func (ic *imageChecker) imageWait(s *service, old *cluster.Replica) (why string,
 	if ic.in.Images == nil {
 		return "", false
 	}
-	beat, heard := ic.reports()[old.Node]
+	beat := ic.reports()[old.Node]
 	switch {
-	case heard && beat == nil: // an older jacod pulls the image only after the old replica has stopped
-		return "", false
-	case !heard || beat.Claim < s.accepted.Claim:
+	case beat == nil || beat.Claim < s.accepted.Claim:
 		return "node " + old.Node + " is checking whether it has the image", false
 	case ic.refusedRevision(s, old.Node):
 		return "node " + old.Node + " has not accepted this revision (see jaco status nodes)", false
@@ -65,14 +63,14 @@ func (ic *imageChecker) targetImageWait(s *service, to string) (why string, trou
 		return "", false
 	}
 	image := s.spec.Container.Image
-	beat, heard := ic.reports()[to]
+	beat := ic.reports()[to]
 	if why, trouble := requirementWait(beat, s, to); why != "" {
 		return why, trouble
 	}
 	switch {
-	case heard && beat == nil || heard && slices.Contains(beat.Here, image):
+	case beat != nil && slices.Contains(beat.Here, image):
 		return "", false
-	case heard && beat.Missing[image] != "":
+	case beat != nil && beat.Missing[image] != "":
 		return pullFailedText(to, image, beat.Missing[image]), true
 	}
 	return pullingText(to, image), false

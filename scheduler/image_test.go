@@ -32,7 +32,6 @@ func TestOldReplicaRunsUntilImageIsPulled(t *testing.T) {
 		{map[string]*liveness.PrefetchStatus{"n1": {Claim: 2, Missing: map[string]string{"db:v2": ""}}}, "node n1 is pulling image db:v2"},
 		{map[string]*liveness.PrefetchStatus{"n1": {Claim: 2, Missing: map[string]string{"db:v2": "not found"}}}, "node n1 cannot pull image db:v2: not found"},
 		{map[string]*liveness.PrefetchStatus{"n1": {Claim: 2, Missing: map[string]string{"web:v2": ""}}}, ""},
-		{map[string]*liveness.PrefetchStatus{"n1": nil}, ""}, // a node with an older version
 		{nil, ""},
 	} {
 		m.images = test.heard
@@ -182,21 +181,16 @@ func TestPrefetchBeforeNodeChange(t *testing.T) {
 	}
 }
 
-// TestPrefetchAckTimeout checks that a rollout proceeds if a node with an older version never
-// reports the prefetched image.
+// TestPrefetchAckTimeout checks that a rollout proceeds if a node never reports the prefetched image.
 func TestPrefetchAckTimeout(t *testing.T) {
-	for name, beat := range map[string]*liveness.PrefetchStatus{"the node reports no images": nil, "the node ignores the prefetch": {Claim: 9}} {
-		t.Run(name, func(t *testing.T) {
-			m := newSim(t, "n1", "n2")
-			m.accept("shop", svc("db", "v1", 2, stopFirst))
-			m.settled(t)
-			m.setAvailability("n1", desired.NodeDrain)
-			m.images = map[string]*liveness.PrefetchStatus{"n1": beat, "n2": beat}
-			m.settled(t)
-			if got := m.perNode("db"); got != "n2:2" {
-				t.Errorf("the replica runs on %s", got)
-			}
-		})
+	m := newSim(t, "n1", "n2")
+	m.accept("shop", svc("db", "v1", 2, stopFirst))
+	m.settled(t)
+	m.setAvailability("n1", desired.NodeDrain)
+	m.images = map[string]*liveness.PrefetchStatus{"n1": {Claim: 9}, "n2": {Claim: 9}}
+	m.settled(t)
+	if got := m.perNode("db"); got != "n2:2" {
+		t.Errorf("the replica runs on %s", got)
 	}
 }
 

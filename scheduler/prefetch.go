@@ -15,8 +15,7 @@ import (
 // the other slots wait.
 
 // prefetchAckTimeout is how long to wait for a node to mention an image that it was asked to
-// prefetch. A node with an older version never does; it pulls the image once the old replica has
-// stopped.
+// prefetch. After that, the old replica stops, and the node pulls the image when it starts the replacement.
 const prefetchAckTimeout = 10 * time.Second
 
 // prefetchNode returns the node that was asked to prefetch the image for the slot's next replica,
@@ -44,7 +43,7 @@ func (s *service) changesNode(sl *slot) bool {
 // prefetch asks the target node to prefetch the image for the slot's next replica. It returns why
 // the old replica must keep running meanwhile, or "" if it may stop.
 func (ic *imageChecker) prefetch(s *service, sl *slot, to string) string {
-	if beat, heard := ic.reports()[to]; ic.in.Images == nil || heard && beat == nil {
+	if ic.in.Images == nil {
 		return ""
 	}
 	for i := range s.slots {

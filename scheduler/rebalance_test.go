@@ -153,9 +153,8 @@ func TestMoveAwaitsImage(t *testing.T) {
 		heard map[string]*liveness.PrefetchStatus
 		want  string
 	}{
-		"the image is present":           {map[string]*liveness.PrefetchStatus{"n3": {Here: []string{"web:v1"}}}, "slot 1 moved from n1 to n3: n1 had 2 replicas of the service, and n3 had 0"},
-		"the node runs an older version": {map[string]*liveness.PrefetchStatus{"n3": nil}, "slot 1 moved from n1 to n3: n1 had 2 replicas of the service, and n3 had 0"},
-		"the pull keeps failing":         {map[string]*liveness.PrefetchStatus{"n3": fetching}, "slot 1 did not move from n1 to n3: the new replica did not become healthy within 15m0s: node n3 cannot pull image web:v1: no route to host"},
+		"the image is present":   {map[string]*liveness.PrefetchStatus{"n3": {Here: []string{"web:v1"}}}, "slot 1 moved from n1 to n3: n1 had 2 replicas of the service, and n3 had 0"},
+		"the pull keeps failing": {map[string]*liveness.PrefetchStatus{"n3": fetching}, "slot 1 did not move from n1 to n3: the new replica did not become healthy within 15m0s: node n3 cannot pull image web:v1: no route to host"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := lopsided(t, svc("web", "v1", 4, stopFirst))

@@ -36,15 +36,7 @@ func (ss *serviceSet) hasStoppingDependent(s *service, nodes *nodeSet) bool {
 // node is no longer eligible for a global service.
 func (p *pass) removeSurplus(s *service) {
 	for i := range s.surplus {
-		replicas := s.surplus[i].replicas
-		if keeper := p.volumePlacer.dataRecordOf(s, &s.surplus[i]); keeper != nil {
-			// Keep the record, so that the slot returns to its data if the service is scaled up
-			// again.
-			replicas = slices.DeleteFunc(slices.Clone(replicas), func(r *cluster.Replica) bool {
-				return r == keeper && r.Phase.Final()
-			})
-		}
-		p.endReplicas(s, replicas, "the slot is no longer wanted")
+		p.endReplicas(s, s.surplus[i].replicas, "the slot is no longer wanted")
 	}
 }
 
@@ -97,7 +89,7 @@ func (rs *rollbacks) rollbackCause(s *service) *cluster.Replica {
 //   - the newest record of a slot, until the replica is replaced, because it holds the back-off,
 //     the node and the failure;
 //   - the record of a lost replica, until the slot serves again;
-//   - the records that dataRecordOf, dependencyProof and rollbackCause return, or that showsFullNode selects;
+//   - the records that dependencyProof and rollbackCause return, or that showsFullNode selects;
 //   - runs of a job that may become valid again, or that a rollback has not undone.
 func (p *pass) pruneRecords(s *service) {
 	opener, witness := s.dependencyProof(), p.rollbacks.rollbackCause(s)
@@ -109,7 +101,7 @@ func (p *pass) pruneRecords(s *service) {
 			replaced = sl.current != nil && s.healthy(sl.current) || sl.old != nil && s.healthy(sl.old)
 		}
 		for _, r := range sl.replicas {
-			if !r.Phase.Final() || p.lost[r] || r == sl.dataRecord || r == opener || r == witness || r == sl.last && !replaced {
+			if !r.Phase.Final() || p.lost[r] || r == opener || r == witness || r == sl.last && !replaced {
 				continue
 			}
 			if !s.gate.replaced && !s.neededForRollback(r, p.in) && !p.rollbacks.retainsRun(s, r) && !sl.showsFullNode(r, p.out) {

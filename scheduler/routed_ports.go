@@ -27,7 +27,7 @@ func (s *service) closedPort(r *cluster.Replica) uint16 { return s.accepted.Clos
 // uncheckedPort returns a routed port on which the node of r has not reported yet, or 0. Only a
 // revision that has not converged waits for these reports.
 func (s *service) uncheckedPort(r *cluster.Replica) uint16 {
-	if !s.checksPorts {
+	if s.converged {
 		return 0
 	}
 	for _, port := range s.accepted.RoutedPorts(s.key.Service) {

@@ -64,7 +64,6 @@ type service struct {
 	paths            *pathUser          // nil if the service mounts no host path that may hold data
 	placed           string             // the node of the last replica that this plan has created
 	converged        bool               // the accepted revision has converged
-	checksPorts      bool               // a replica is stable only once its routed ports have been checked
 	// noFallback is set if starting the previous spec again would endanger data.
 	noFallback bool
 	// refused is set if the spec would switch the service to other data unintentionally. The pass

@@ -149,8 +149,7 @@ func (b *Bindings) load(records []cluster.Volume) {
 	}
 }
 
-// derive returns the binding of a volume that has no stored binding. That is every volume before
-// cluster.FormatRelease5.
+// derive returns the binding of a volume that has no stored binding. Releases before 0.5 stored none.
 func (b *Bindings) derive(v *boundVolume) cluster.Binding {
 	running, place := b.running(v.Deployment), v.mountPoint()
 	isRecent := v.UsedAt.After(b.now.Add(-releasePeriod))

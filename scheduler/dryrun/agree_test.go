@@ -141,7 +141,7 @@ func (f *fleet) check(name, refused string, p *dryrun.Plan) {
 	if diff := cmp.Diff(happened(before, f.running()), planned(p), cmp.Transformer("nil", func(s []string) []string { return append([]string{}, s...) })); diff != "" {
 		f.t.Errorf("%s: the outcome differs from the plan (-outcome +plan):\n%s", name, diff)
 	}
-	if p.RefusedWhole != (reason != "") || reason != "" && !slices.ContainsFunc(p.Refused, func(r dryrun.Refusal) bool { return r.Reason == string(reason) }) {
+	if reason != "" {
 		f.t.Errorf("%s: the commit was refused for %q, but the plan has %+v", name, reason, p.Refused)
 	}
 	if got := p.WouldRefuse(); got != (refused != "") || refused != "" && p.Refused[0].Reason != refused {
@@ -161,7 +161,7 @@ func (f *fleet) checkView(name string, old *verified.View, p *dryrun.Plan) {
 			f.t.Errorf("%s: %s got a new revision: %t, but the plan predicted %t", name, deployment, moved, changes)
 		}
 		for _, r := range p.Refused {
-			if r.Unit == deployment && !p.RefusedWhole && (a.Invalid == nil || !strings.Contains(a.Invalid.Reason, r.Message)) {
+			if r.Unit == deployment && (a.Invalid == nil || !strings.Contains(a.Invalid.Reason, r.Message)) {
 				f.t.Errorf("%s: %s was not refused for %q: %+v", name, deployment, r.Message, a.Invalid)
 			}
 		}

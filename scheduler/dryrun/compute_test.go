@@ -166,8 +166,8 @@ func TestInvalidPolicy(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := offline(t, before, mustTree(t, test.files...), nil)
-			if p.RefusedWhole || len(p.Refused) != 1 || p.Refused[0].Reason != string(test.reason) || !strings.Contains(p.Refused[0].Message, test.text) {
-				t.Errorf("refused entirely: %t, %+v", p.RefusedWhole, p.Refused)
+			if len(p.Refused) != 1 || p.Refused[0].Reason != string(test.reason) || !strings.Contains(p.Refused[0].Message, test.text) {
+				t.Errorf("refusals: %+v", p.Refused)
 			}
 		})
 	}
@@ -197,8 +197,8 @@ func TestRefusedDeployment(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			p := offline(t, before, mustTree(t, append(test.files, plain("trust.yaml", all), plain("deployments/blog/compose.yaml", two))...), nil)
 			refused := slices.ContainsFunc(p.Refused, func(r Refusal) bool { return r.Unit == test.unit && strings.Contains(r.Message, test.text) })
-			if p.RefusedWhole || refused != (test.unit != "") || len(p.Refused) > 0 != refused {
-				t.Errorf("refused entirely: %t, %+v", p.RefusedWhole, p.Refused)
+			if refused != (test.unit != "") || len(p.Refused) > 0 != refused {
+				t.Errorf("refusals: %+v", p.Refused)
 			}
 			if len(p.Deployments) != 1 || p.Deployments[0].Name != "blog" || p.Deployments[0].Change != Changed {
 				t.Errorf("deployments %+v", p.Deployments)

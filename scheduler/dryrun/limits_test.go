@@ -57,8 +57,8 @@ func TestPlanWithFileOverLimit(t *testing.T) {
 	f.write("deployments/shop/data", strings.Repeat("x", desired.MaxFileBytes+1))
 	f.write("deployments/blog/compose.yaml", compose)
 	p := f.plan()
-	if p.RefusedWhole || len(p.Refused) != 1 || p.Refused[0].File != "deployments/shop/data" {
-		t.Errorf("refused whole: %v, refusals: %+v", p.RefusedWhole, p.Refused)
+	if len(p.Refused) != 1 || p.Refused[0].File != "deployments/shop/data" {
+		t.Errorf("refusals: %+v", p.Refused)
 	}
 	if len(p.Deployments) != 1 || p.Deployments[0].Name != "blog" {
 		t.Errorf("deployments %+v, want only blog", p.Deployments)

@@ -89,7 +89,6 @@ func mergePlans(plans []*Plan) *Plan {
 	all.Environments = nil
 	for _, p := range plans {
 		all.Clusters = append(all.Clusters, p.Environments)
-		all.RefusedWhole = all.RefusedWhole || p.RefusedWhole
 		for _, name := range p.Environments {
 			if !slices.Contains(all.Environments, name) {
 				all.Environments = append(all.Environments, name)

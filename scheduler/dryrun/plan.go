@@ -25,8 +25,8 @@ type Plan struct {
 	TrustVersion int          `json:"trust_version"`
 	// Offline is set if no cluster was queried, so the plan has no information about replicas.
 	Offline bool `json:"offline"`
-	// RefusedWhole is set if the entire push would be refused, so nothing would change. Otherwise a
-	// refused deployment does not affect the others.
+	// RefusedWhole is always false, because a refused deployment does not affect the others. The manual
+	// documents the JSON field.
 	RefusedWhole bool      `json:"refused_whole"`
 	Refused      []Refusal `json:"refused"`
 	// Units lists the changes that need signatures, grouped by deployment, cluster.yaml and trust

@@ -19,8 +19,8 @@ func (p *Plan) Warnf(code status.Code, format string, args ...any) {
 	p.Warn(code, fmt.Sprintf(format, args...))
 }
 
-// CodedWarnings returns a new list of the plan's Warnings, in their order, with their codes. The warnings of an
-// older node, which sends no codes, get status.CodeOther.
+// CodedWarnings returns a new list of the plan's Warnings, in their order, with their codes. A warning without
+// an entry in WarningDetails gets status.CodeOther.
 func (p *Plan) CodedWarnings() []status.Warning {
 	coded := make([]status.Warning, len(p.Warnings))
 	for i, message := range p.Warnings {

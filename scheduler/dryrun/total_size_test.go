@@ -17,7 +17,7 @@ func TestFullFleetRefusesOnlyTheNewDeployment(t *testing.T) {
 		},
 	}
 	p.checkConflicts()
-	if len(p.plan.Refused) != 1 || p.plan.Refused[0].Unit != "blog" || p.plan.RefusedWhole {
+	if len(p.plan.Refused) != 1 || p.plan.Refused[0].Unit != "blog" {
 		t.Errorf("refused: %+v", p.plan.Refused)
 	}
 }

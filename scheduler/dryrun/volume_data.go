@@ -117,7 +117,7 @@ func (p *planner) orphans(view *verified.View) map[string]bool {
 		newest.Deployments[name] = &verified.Accepted{Name: name, Desired: a.Desired}
 	}
 	out := map[string]bool{}
-	for _, v := range diagnosis.Volumes(diagnosis.VolumeInput{View: newest, Volumes: p.State.Volumes, Format: cluster.FormatRelease2}) {
+	for _, v := range diagnosis.Volumes(diagnosis.VolumeInput{View: newest, Volumes: p.State.Volumes, Format: cluster.FormatNewest}) {
 		out[cluster.VolumeKey(v.Node, v.Engine)] = v.Orphan
 	}
 	return out

@@ -124,7 +124,7 @@ var rpcAccess = []access{
 	{"Peer/Recipient", `unit: "shop"`, members, "Nothing: recipients are public."},
 	{"Peer/UnitKey", `unit: "shop"`, deploymentNodes,
 		"Decrypts the secrets of the deployments that it runs, and on an ingress node those of deployments with their own certificates."},
-	{"Peer/UnitKey", `unit: "cluster"`, 0, "Nothing from log format 10 on. Before that, every member gets the identity of cluster.yaml."},
+	{"Peer/UnitKey", `unit: "cluster"`, 0, "Nothing: a non-voter does not get the identity of cluster.yaml."},
 	{"Peer/Decrypt", `encrypted: "a value that no node needs"`, 0,
 		"Nothing. A node gets only the registry passwords of its images, the credentials of its volumes' backup targets, and on an ingress node the ACME account key."},
 	{"Peer/RepositoryPasswords", `target: "main" deployment: "cluster"`, 0,
