@@ -111,7 +111,8 @@ func TestConversionWaitsWhileTheOldServiceRuns(t *testing.T) {
 			block: func(m *sim) { m.paths["n2/srv/db"] = cluster.PathEmpty }, clear: func(m *sim) { m.paths["n2/srv/db"] = cluster.PathFilled },
 		},
 		"another writer": {
-			from: "/srv/db", want: "files/browser still writes there",
+			from:  "/srv/db",
+			want:  "files/browser still writes there; remove its mount or make it read-only, and add the mount's target to x-jaco-leave-data",
 			block: func(m *sim) { m.accept("files", svc("browser", "rw", 1, writes("/srv"))); m.settledReplicas() },
 			clear: func(m *sim) { m.accept("files", svc("browser", "ro", 1, reads("/srv"), leavesDataAt("/srv"))) },
 		},
