@@ -11,7 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // imageSwitch is an update that keeps the mounts with a service's data, but may change where the service looks for it.
@@ -31,11 +30,11 @@ func newImageSwitch(newest *verified.Accepted, s *service, old *cluster.Replica)
 	was := newest.WithSpec(old.Service, old.SpecHash)
 	is := newest.Find(s.revisionOf(s.spec))
 	isUpdate := was != nil && is != nil && isLater(is, was)
-	if !isUpdate || is.Rules < signing.RulesRelease7 {
+	if !isUpdate || is.SkipsImageCheck() {
 		return imageSwitch{}
 	}
 	change := imageSwitch{deployment: is.Desired, from: was.Desired.Service(old.Service), to: s.spec}
-	checksData := is.Rules >= signing.RulesRelease8
+	checksData := !is.MayChangeDataDirectory()
 	changesData := checksData && dataDirectory(change.from, "") != dataDirectory(change.to, "")
 	if s.spec.Job || !changesData && !verified.MayChangeImage(change.from, change.to) {
 		return change

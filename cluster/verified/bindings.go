@@ -9,7 +9,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // Bindings holds the cluster.Binding of each volume that has data. It starts from the stored bindings, derives
@@ -97,7 +96,7 @@ func (b *Bindings) onBranch(v *boundVolume) bool {
 	if !b.declared[v.DockerName] && (!stays || !v.DeclaredBy(a.Desired)) {
 		return false
 	}
-	followsWriters := stays && a.Rules >= signing.RulesRelease6
+	followsWriters := stays && !a.MayLeaveData()
 	return !followsWriters || v.Binding.Writer == (cluster.Writer{}) || writesVolume(a.Desired, &v.Volume)
 }
 

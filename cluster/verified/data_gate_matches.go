@@ -17,7 +17,7 @@ import (
 func (g *DataGate) matches(a *Accepted, s *desired.Service) []match {
 	found := selectMatches(g.running(a.Name), a.Desired, s, g.allMatches)
 	return slices.DeleteFunc(found, func(m match) bool {
-		return a.Rules < signing.RulesRelease6 && !m.isLocalUpdate()
+		return a.MayLeaveData() && !m.isLocalUpdate()
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // RestoreSignatureAge is how long after its last signature a restore may reach the branch without a confirmation. Anyone
@@ -18,7 +17,7 @@ const RestoreSignatureAge = 24 * time.Hour
 // deployment has data that the volume would replace.
 func (g *DataGate) restoreObjection(a *Accepted, v *desired.Volume, hidesWrites bool) *Verdict {
 	engine, name := v.EngineName(a.Name), g.view.DisplayName(a.Name)
-	if !v.Restores() || g.byName[engine] != nil || a.Rules < signing.RulesRelease6 {
+	if !v.Restores() || g.byName[engine] != nil || a.mayRestoreUnchecked() {
 		return nil
 	}
 	cancel := Remedy{Purpose: "to cancel the restore, revert its commit"}
@@ -66,11 +65,11 @@ func (a *Accepted) rolledBackBefore(engine string, s cluster.DeploymentStatus) *
 	if !s.RolledBack.IsZero() || !slices.Contains(s.Hold.Awaits, engine) {
 		return nil
 	}
-	// A hold from before cluster.FormatRelease7 has overwritten the rollback. The revision before the restore then
+	// Before release 0.7, a hold overwrote the rollback. The revision before the restore then
 	// stands for the revision that was rolled back. If the view no longer has it, the oldest held revision does.
 	var oldest *Accepted
 	for r := a.Previous; r != nil && r.Desired != nil && r.Revision != s.Converged; r = r.Previous {
-		if r.Rules < signing.RulesRelease7 {
+		if r.mayLackRollbackRecord() {
 			oldest = r
 		}
 		if r.VolumeOf(engine) == nil {

@@ -35,7 +35,7 @@ func (g *DataGate) Switches(deployment string) (all []Switch) {
 		matches := g.pathMatches(a, &a.Desired.Services[i])
 		for _, m := range matches {
 			found := m.switches(a.Desired)
-			if m.evidence == sameService && a.Rules >= signing.RulesRelease6 {
+			if m.evidence == sameService && !a.MayLeaveData() {
 				found = append(found, g.imageVolumeSwitches(m, a.Desired)...)
 			}
 			all = append(all, slices.DeleteFunc(found, func(s Switch) bool { return !g.leavesData(&s, matches) })...)
@@ -165,7 +165,7 @@ func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 	switch {
 	case leavesOnRequest(running, s.Service, s.From.Target), g.isDisposable(s):
 		return
-	case a.Rules < signing.RulesRelease6 && (s.Covers || s.To.HostPath == "" || s.From.Volume == "" || g.isWritten(s.From.Storage)):
+	case a.MayLeaveData() && (s.Covers || s.To.HostPath == "" || s.From.Volume == "" || g.isWritten(s.From.Storage)):
 		return
 	case s.Covers:
 		if volume != nil && (volume.Engine != "" || volume.From != "") {
@@ -193,7 +193,7 @@ func (g *DataGate) checkSwitch(hold *DataHold, a *Accepted, s *Switch) {
 // returnsToPath reports whether a switch leads back to a host path that an earlier release wrote to, and that lacks the writes since.
 func (g *DataGate) returnsToPath(a *Accepted, s *Switch) bool {
 	wrote := func(release signing.Hash) bool { return a.Find(release).writes(s.To) }
-	return a.Rules >= signing.RulesRelease7 && slices.ContainsFunc(g.status(a.Name).Releases, wrote)
+	return !a.mayReturnToOldData() && slices.ContainsFunc(g.status(a.Name).Releases, wrote)
 }
 
 // returnsToVolume reports whether a switch leads from a host path back to the volume v, which has older data. The scheduler

@@ -6,7 +6,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // ChangesData reports whether returning a service from the newer revision to the base revision
@@ -48,7 +47,7 @@ func ChangesData(base, newer *Accepted, name string, unnamed []cluster.Volume) b
 func ChangesImageOnHostPath(base, newer *Accepted, name string) bool {
 	spec := newer.Desired.Service(name)
 	hasHostPath := slices.ContainsFunc(DataMounts(newer.Desired, spec), func(m DataMount) bool { return m.HostPath != "" })
-	if !hasHostPath || spec.Job || newer.Rules < signing.RulesRelease7 {
+	if !hasHostPath || spec.Job || newer.keepsServicesByMount() {
 		return false
 	}
 	hadOtherImage := func(old *desired.Service) bool { return MayChangeImage(old, spec) }
@@ -61,7 +60,7 @@ func predecessors(base, newer *Accepted, spec *desired.Service) (found []*desire
 	if old := was.Service(spec.Name); old != nil {
 		return []*desired.Service{old}
 	}
-	if newer.Rules >= signing.RulesRelease7 {
+	if !newer.keepsServicesByMount() {
 		for _, m := range localMatches(was, is) {
 			if m.next.Service == spec.Name && len(m.old.mounts) > 0 && len(m.next.mounts) > 0 {
 				found = append(found, m.old.spec)
@@ -69,7 +68,6 @@ func predecessors(base, newer *Accepted, spec *desired.Service) (found []*desire
 		}
 		return found
 	}
-	// A rollback that is in force under the earlier rules must keep running the same services.
 	for _, old := range removedServices(was, is) {
 		if anyPlace(dataMounts(old.spec), dataMounts(spec), func(_, _ desired.Mount) bool { return true }) {
 			found = append(found, old.spec)

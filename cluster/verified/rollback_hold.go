@@ -25,20 +25,23 @@ type Withdrawal struct {
 	Kept      []string // the services that were not rolled back
 }
 
-// EndsWith reports whether the rollback ends with the revision next, if a person has just signed that revision and it
-// is accepted under the given rules. A change of any setting ends the rollback. New images do only if the rollback
-// withdrew nothing but images, and none of those would return.
-func (w Withdrawal) EndsWith(next *desired.Deployment, rules signing.Rules) bool {
-	return differenceOf(w.Withdrawn, next).settings || w.replacesImages(next, rules)
+// endsWith reports whether the rollback ends with the revision next, if a person has just signed that revision. A change
+// of any setting ends the rollback. New images do only if the rollback withdrew nothing but images, and none of
+// those would return.
+func (w Withdrawal) endsWith(next *Accepted) bool {
+	return differenceOf(w.Withdrawn, next.Desired).settings || w.replacesImages(next)
 }
 
-func (w Withdrawal) replacesImages(next *desired.Deployment, rules signing.Rules) bool {
-	since, undone := differenceOf(w.Withdrawn, next), differenceOf(w.Target, w.Withdrawn)
+func (w Withdrawal) replacesImages(next *Accepted) bool {
+	since, undone := differenceOf(w.Withdrawn, next.Desired), differenceOf(w.Target, w.Withdrawn)
 	returns := func(service string) bool {
 		if slices.Contains(w.Kept, service) {
 			return false
 		}
-		return !slices.Contains(since.images, service) || rules >= signing.RulesRelease7 && w.hasWithdrawnDigest(next, service)
+		if !slices.Contains(since.images, service) {
+			return true
+		}
+		return !next.mayRepeatWithdrawnDigest() && w.hasWithdrawnDigest(next.Desired, service)
 	}
 	return !undone.settings && !slices.ContainsFunc(undone.images, returns)
 }
@@ -60,9 +63,9 @@ func (w Withdrawal) endsWithRevision(r *Accepted, s cluster.DeploymentStatus) bo
 	case predatesRollback(r.Signed.Latest, s):
 		return RunsTheSame(w.Target, r.Desired) // a revert leaves the running containers unchanged
 	case predatesRollback(r.Signed.Settings, s):
-		return w.replacesImages(r.Desired, r.Rules)
+		return w.replacesImages(r)
 	}
-	return w.EndsWith(r.Desired, r.Rules)
+	return w.endsWith(r)
 }
 
 // predatesRollback reports whether a signature is known to be older than the requested rollback. Its signer cannot have known
@@ -101,19 +104,19 @@ const (
 )
 
 // RollbackVerdict decides whether the newest revision a ends the requested rollback that s records. The nodes, the
-// floor, the plan and the review all ask it. Before signing.RulesRelease5, every revision ends a rollback.
+// floor, the plan and the review all ask it.
 func (a *Accepted) RollbackVerdict(s cluster.DeploymentStatus) RollbackVerdict {
 	switch {
 	case !s.OnRequest, !a.CanRollBack(s), a.withdrawn(s) == nil:
 		return RollbackEnds
 	case s.RolledBack == a.Revision:
 		return IsWithdrawn
-	case a.Desired == nil, a.Rules < signing.RulesRelease5:
+	case a.Desired == nil, a.endsAnyRollback():
 		return RollbackEnds
 	}
 	w := a.withdrawal(s)
 	switch ends := w.endsWithRevision(a, s); {
-	case !ends && w.EndsWith(a.Desired, a.Rules):
+	case !ends && w.endsWith(a):
 		return PredatesRollback
 	case !ends:
 		return WouldReturn
@@ -158,7 +161,7 @@ func (a *Accepted) hasNoPersonSince(earlier *Accepted) bool {
 // withdraws settings that every later revision up to a still has.
 func (a *Accepted) keepsSettingsOf(earlier *Accepted, target signing.Hash) bool {
 	back := earlier.Find(target)
-	if back == nil || a.Rules < signing.RulesRelease5 {
+	if back == nil || a.endsAnyRollback() {
 		return false
 	}
 	for ; a != earlier; a = a.Previous {

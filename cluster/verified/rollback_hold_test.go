@@ -52,8 +52,8 @@ func TestEndsRollback(t *testing.T) {
 	} {
 		for _, common := range []string{"", "other.env images.env "} { // the worker then has the tags in its environment
 			w := Withdrawal{Target: editedShop(t, common), Withdrawn: editedShop(t, common+c.withdrawn)}
-			if ends := w.EndsWith(editedShop(t, common+c.next), newestRules); ends != c.ends {
-				t.Errorf("%s, with the edits %q: EndsWith = %t", c.name, common, ends)
+			if ends := w.endsWith(&Accepted{Desired: editedShop(t, common+c.next), Rules: newestRules}); ends != c.ends {
+				t.Errorf("%s, with the edits %q: endsWith = %t", c.name, common, ends)
 			}
 		}
 	}
@@ -75,8 +75,8 @@ func TestWithdrawnDigestUnderAnotherTag(t *testing.T) {
 		{"a revert of a change of only the tag", "bad@1", "good@1", newestRules, true},
 	} {
 		w := Withdrawal{Target: shop("good@1"), Withdrawn: shop(c.withdrawn)}
-		if ends := w.EndsWith(shop(c.next), c.rules); ends != c.ends {
-			t.Errorf("%s: EndsWith = %t", c.name, ends)
+		if ends := w.endsWith(&Accepted{Desired: shop(c.next), Rules: c.rules}); ends != c.ends {
+			t.Errorf("%s: endsWith = %t", c.name, ends)
 		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // withRoutesOf returns v with the routes of its earlier revisions adapted to the newest revisions, which are in accepted.
@@ -31,7 +30,7 @@ func (v *View) withRoutesOf(accepted *View, statusOf func(string) (cluster.Deplo
 		if slices.ContainsFunc(newest.Desired.Routes, func(r desired.Route) bool { return r.Auth != nil }) {
 			d = *a.withLogins(newest.Desired)
 		}
-		if newest.Rules >= signing.RulesRelease7 && slices.ContainsFunc(newest.Desired.Routes, hasAllowList) {
+		if !newest.rollsBackAllowLists() && slices.ContainsFunc(newest.Desired.Routes, hasAllowList) {
 			if status, _ := statusOf(name); !newest.HasRequestedRollback(status) {
 				d.Routes = withAllowLists(d.Routes, newest.Desired.Routes)
 			}

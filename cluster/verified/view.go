@@ -71,7 +71,7 @@ type View struct {
 	// Approved maps signing.TrustUnit, and each unit that has content, to its last approved revision.
 	Approved map[string]ApprovedRevision
 	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it
-	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before signing.RulesChanges.
+	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before release 0.4.
 	Holders map[string]string
 	// CurrentHolders maps the same volumes to the deployment that holds their data now. Unlike Holders, it also
 	// considers the running revisions.
@@ -163,7 +163,7 @@ type GiveUp struct {
 	Volume     string       `json:"volume"` // the name on the engine
 	Commit     signing.Hash `json:"commit"`
 	ClaimIndex uint64       `json:"claim_index"` // raft index of the claim that introduced Commit
-	// Date is the commit's date. It is zero before signing.RulesChanges.
+	// Date is the commit's date. It is zero before release 0.4.
 	Date time.Time `json:"date,omitzero"`
 }
 
@@ -176,7 +176,7 @@ type GiveUpProblem struct {
 
 // LeftVolume pairs a volume of a removed deployment with a volume that another deployment gained in the same
 // change, and whose compose file does not select its data. An entry with a Deployment but no DockerName only pairs
-// the two deployments; it exists from signing.RulesRelease7 on.
+// the two deployments; it exists from release 0.7 on.
 type LeftVolume struct {
 	// Deployment has gained the volume. It is "" in an entry that only suspends x-jaco-prune for a
 	// removal that is not approved yet.
@@ -203,14 +203,14 @@ type Accepted struct {
 	// ClaimIndex is that claim's raft index.
 	ClaimIndex uint64
 	Signers    []signing.Approval
-	// Rules is the version of the rules that accepted Revision, or 0 before signing.RulesChanges.
+	// Rules is the version of the rules that accepted Revision, or 0 before release 0.4. See old_revisions.go.
 	Rules signing.Rules
 	// Subject is the first line of Revision's commit message, for display. It is "" if the commit cannot be read.
 	Subject string
 	// RequestedAt is the date of the commit, or the time of its approval if that needed a later claim.
-	// It is zero for a revision from before signing.RulesChanges.
+	// It is zero for a revision from before release 0.4.
 	RequestedAt time.Time
-	// Signed is zero for a revision from before signing.RulesRelease6.
+	// Signed is zero for a revision from before release 0.6.
 	Signed SignatureTimes
 	// Folder is the deployment's folder in deployments/, and Environment is the folder of env/ that
 	// applies. Both are empty if the revision has no environment.
@@ -258,7 +258,7 @@ type Accepted struct {
 	// RestoreSignatureAge after its last signature.
 	StaleRestores []string
 	// PathDates holds the date of the first revision that mounted each host path. It is nil for revisions that
-	// were accepted before signing.RulesChanges.
+	// were accepted before release 0.4.
 	PathDates PathDates
 	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
 	// replicas may have to be restarted during a rollout. The other retained revisions are linked in

@@ -6,7 +6,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // IgnoresDeclaration reports whether an existing Docker volume keeps its files elsewhere than its declaration says. Docker
@@ -31,7 +30,7 @@ func BackingAdvice(volume *desired.Volume) []Remedy {
 // backingObjection returns a verdict if revision a declares a driver or options that its existing volume v will not get.
 // The revision that runs and the volume's data may be nil. A mismatch that already runs only causes a warning in status.
 func backingObjection(a *Accepted, running *desired.Deployment, v *desired.Volume, own *boundVolume) *Verdict {
-	if own == nil || v.External || a.Rules < signing.RulesRelease6 {
+	if own == nil || v.External || a.MayIgnoreBacking() {
 		return nil
 	}
 	var old *desired.Volume
