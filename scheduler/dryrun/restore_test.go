@@ -211,7 +211,10 @@ func TestRestoreWithoutBackupKeepsServiceUp(t *testing.T) {
 	c := withBackup(t)
 	c.restore = restoreFails
 	plan := c.push(database(1, "x-jaco-restore: {"+tooEarly+"}"))
-	wantText(t, strings.Join(plan.Warnings, "\n"), "would be held")
+	wantText(t, strings.Join(plan.Warnings, "\n"), "would be rolled back", "cannot be restored from shop/data")
+	if len(plan.Volumes) > 0 {
+		t.Errorf("the plan changes the volumes: %+v", plan.Volumes)
+	}
 	wantText(t, c.reason(), "none of the volume's 1 backups matches", "jaco status backups shop")
 	if c.wantRunning(shopData); c.stops > 0 {
 		t.Errorf("the service was stopped %d times", c.stops)
