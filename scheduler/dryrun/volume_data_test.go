@@ -144,3 +144,14 @@ func TestPlanNamesData(t *testing.T) {
 		})
 	}
 }
+
+// TestOfflinePlanTrustsFrom checks that an offline plan expects the data that x-jaco-from names to exist.
+func TestOfflinePlanTrustsFrom(t *testing.T) {
+	for options, isHeld := range map[string]bool{"": true, "x-jaco-from: shop/archive": false} {
+		renamed := strings.NewReplacer("data:/", "files:/", "{data:", "{files:").Replace(database(1, options))
+		p := offline(t, shopTree(t, database(1, "")), shopTree(t, renamed), nil)
+		if p.WouldRefuse() || len(p.DataWaits) > 0 != isHeld {
+			t.Errorf("with %q, the plan has the refusals %+v and the waits %+v", options, p.Refused, p.DataWaits)
+		}
+	}
+}
