@@ -130,7 +130,8 @@ func (c pathConversions) sourceWait(s *service, r *pathRecord, engine, empty str
 	for _, o := range c.services.all {
 		if !c.yieldsToCopy(o, s.key.Deployment, engine, r.Path) && c.isWriting(o, r) {
 			return fmt.Sprintf("%s/%s still writes there; remove its mount or make it read-only, "+
-				"and add the mount's target to x-jaco-leave-data of that service", c.in.View.DisplayName(o.key.Deployment), o.key.Service)
+				"and add the mount's target to x-jaco-leave-data of that service",
+				c.in.View.DisplayName(o.key.Deployment), o.key.Service)
 		}
 	}
 	return ""

@@ -318,7 +318,8 @@ func TestVolumeThatTheNextSpecDrops(t *testing.T) {
 	}
 }
 
-// TestUpgradeWithoutVolumeRecords starts from a state of release 0.1, in which only the replicas show where the data is.
+// TestUpgradeWithoutVolumeRecords starts from a state of release 0.1, in which only the replicas show where the data
+// is.
 func TestUpgradeWithoutVolumeRecords(t *testing.T) {
 	for _, state := range []cluster.NodeState{cluster.NodeReady, cluster.NodeDown} {
 		m := database(t, 3)

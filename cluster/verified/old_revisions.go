@@ -3,8 +3,8 @@ package verified
 import "github.com/jaco-sh/jaco/signing"
 
 // A revision keeps the behavior of the release that accepted it, because a newer check could stop it. A revision that
-// has not converged may already run, so a new hold would roll it back. Nodes of the previous release must also reach the
-// same verdict on it. The next commit to the deployment ends all of these exceptions.
+// has not converged may already run, so a new hold would roll it back. Nodes of the previous release must also reach
+// the same verdict on it. The next commit to the deployment ends all of these exceptions.
 //
 // Only this file compares Accepted.Rules.
 
@@ -19,34 +19,38 @@ func (a *Accepted) MayLeaveData() bool { return a.Rules < signing.RulesRelease6 
 // MayBeSecondWriter reports whether revision a may start despite a WriteConflict.
 func (a *Accepted) MayBeSecondWriter() bool { return a.Rules < signing.RulesRelease6 }
 
-// MayIgnoreBacking reports whether revision a may use an existing volume whose driver or options differ from its declaration.
+// MayIgnoreBacking reports whether revision a may use an existing volume whose driver or options differ from its
+// declaration.
 func (a *Accepted) MayIgnoreBacking() bool { return a.Rules < signing.RulesRelease6 }
 
 // mayRestoreUnchecked reports whether revision a may restore a volume although the restore was signed long ago, would
 // deploy a release again that was rolled back, or names a volume that a failed revision has written to.
 func (a *Accepted) mayRestoreUnchecked() bool { return a.Rules < signing.RulesRelease6 }
 
-// mayReturnToOldData reports whether revision a may return to a host path of an earlier release, or may leave a volume that
-// stays in use for another existing volume.
+// mayReturnToOldData reports whether revision a may return to a host path of an earlier release, or may leave a
+// volume that stays in use for another existing volume.
 func (a *Accepted) mayReturnToOldData() bool { return a.Rules < signing.RulesRelease7 }
 
-// mayRepeatWithdrawnDigest reports whether revision a ends a requested rollback with the withdrawn digest under another tag.
+// mayRepeatWithdrawnDigest reports whether revision a ends a requested rollback with the withdrawn digest under
+// another tag.
 func (a *Accepted) mayRepeatWithdrawnDigest() bool { return a.Rules < signing.RulesRelease7 }
 
 // needsBackupForSecrets reports whether revision a waits for a before_update backup even if it changes only secrets.
 func (a *Accepted) needsBackupForSecrets() bool { return a.Rules < signing.RulesRelease7 }
 
-// keepsServicesByMount reports whether a rollback of revision a uses the older choice of the services that it keeps. That
-// choice ignores a new image on a host path, and finds a renamed service only by the targets of its mounts.
+// keepsServicesByMount reports whether a rollback of revision a uses the older choice of the services that it keeps.
+// That choice ignores a new image on a host path, and finds a renamed service only by the targets of its mounts.
 func (a *Accepted) keepsServicesByMount() bool { return a.Rules < signing.RulesRelease7 }
 
-// rollsBackAllowLists reports whether the allow lists of revision a are dropped while an earlier revision runs in its place.
+// rollsBackAllowLists reports whether the allow lists of revision a are dropped while an earlier revision runs in its
+// place.
 func (a *Accepted) rollsBackAllowLists() bool { return a.Rules < signing.RulesRelease7 }
 
 // mayLackRollbackRecord reports whether a hold may have overwritten the record that revision a was rolled back.
 func (a *Accepted) mayLackRollbackRecord() bool { return a.Rules < signing.RulesRelease7 }
 
-// SkipsImageCheck reports whether an update to revision a starts without comparing the volumes of the old and the new image.
+// SkipsImageCheck reports whether an update to revision a starts without comparing the volumes of the old and the new
+// image.
 func (a *Accepted) SkipsImageCheck() bool { return a.Rules < signing.RulesRelease7 }
 
 // MayChangeDataDirectory reports whether an update to revision a may change the data directory of a database.

@@ -25,9 +25,9 @@ type Withdrawal struct {
 	Kept      []string // the services that were not rolled back
 }
 
-// endsWith reports whether the rollback ends with the revision next, if a person has just signed that revision. A change
-// of any setting ends the rollback. New images do only if the rollback withdrew nothing but images, and none of
-// those would return.
+// endsWith reports whether the rollback ends with the revision next, if a person has just signed that revision. A
+// change of any setting ends the rollback. New images do only if the rollback withdrew nothing but images, and none
+// of those would return.
 func (w Withdrawal) endsWith(next *Accepted) bool {
 	return differenceOf(w.Withdrawn, next.Desired).settings || w.replacesImages(next)
 }

@@ -70,8 +70,8 @@ type View struct {
 	Prune []PrunedVolume
 	// Approved maps signing.TrustUnit, and each unit that has content, to its last approved revision.
 	Approved map[string]ApprovedRevision
-	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it
-	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before release 0.4.
+	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it last, among
+	// the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before release 0.4.
 	Holders map[string]string
 	// CurrentHolders maps the same volumes to the deployment that holds their data now. Unlike Holders, it also
 	// considers the running revisions.

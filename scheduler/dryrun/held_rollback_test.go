@@ -145,7 +145,8 @@ func TestDeeperRollbackDuringHold(t *testing.T) {
 	f.wantSameReplicas(before)
 }
 
-// TestHoldSurvivesUpgrade starts from a record of release 0.6, in which the hold of a restore has overwritten the rollback.
+// TestHoldSurvivesUpgrade starts from a record of release 0.6, in which the hold of a restore has overwritten the
+// rollback.
 func TestHoldSurvivesUpgrade(t *testing.T) {
 	f := newWriterFleet(t, blogRelease("web:1"))
 	f.deploy(blogRelease(brokenImage))
