@@ -41,7 +41,6 @@ func (w *world) allowCommands() {
 	}
 	w.kill()
 	w.start()
-	w.changeState(func(s *fakeState) { s.format = cluster.FormatNewest })
 }
 
 // recordTag records a tag for shop/web, with a command and a time limit that nobody signed.

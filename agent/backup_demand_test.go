@@ -48,7 +48,6 @@ func withDemands(t *testing.T, change func(*desired.VolumeBackup), scenario func
 	t.Helper()
 	withBackups(t, rarelyBackedUp(change), func(w *world) {
 		w.kill()
-		w.state.format = cluster.FormatRelease3
 		w.requested = func(q *cluster.TagRequest) error {
 			if q.Signer != "alice" {
 				return errors.New("unknown signer")

@@ -10,9 +10,6 @@ import (
 
 func TestBackupWithUnlistedRepository(t *testing.T) {
 	withBackups(t, backedUp(nil), func(w *world) {
-		w.state.mu.Lock()
-		w.state.format = cluster.FormatNewest
-		w.state.mu.Unlock()
 		w.store("old", 48*time.Hour, backup.Info{})
 		w.archive.mu.Lock()
 		w.archive.unlisted = "old"

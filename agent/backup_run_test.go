@@ -11,20 +11,16 @@ import (
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// withBackupDetails is withBackups at the newest log format, five minutes after the hour, so that
+// withBackupDetails is withBackups, five minutes after the hour, so that
 // w.pass(time.Hour) covers exactly one backup.
 func withBackupDetails(t *testing.T, view *verified.View, scenario func(*world)) {
 	t.Helper()
 	withBackups(t, view, func(w *world) {
-		w.state.mu.Lock()
-		w.state.format = cluster.FormatNewest
-		w.state.mu.Unlock()
 		w.advance(5 * time.Minute)
 		scenario(w)
 	})
@@ -199,32 +195,26 @@ func TestVerifyEvery(t *testing.T) {
 }
 
 func TestVerificationChecksSpace(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatRelease2, cluster.FormatRelease3} {
-		withBackupDetails(t, keepOne(nil), func(w *world) {
-			w.state.mu.Lock()
-			w.state.format = format
-			w.state.mu.Unlock()
-			w.advance(time.Hour)
-			w.archive.write("jaco_shop_data", "4 orders")
-			w.archive.set(func() { w.archive.diskUsed, w.archive.restore = fakeDiskSize-fakeDiskSize/50-5, 0 })
-			w.advance(3 * time.Hour)
-			w.expectStored("3 orders:read-back", "4 orders:")
-			b := w.backup()
-			old := clustertest.Initialized(t).State.Downgrade(&cluster.ReportBackup{Backup: b}).(*cluster.ReportBackup)
-			if w.archive.restore != 0 || !strings.Contains(old.Backup.Unproved, "not enough free disk space") || b.Problem != "" {
-				t.Errorf("format %d: %d restores, record %+v", format, w.archive.restore, b)
-			}
-			if got := cluster.FormatOf(old); got > cluster.FormatRelease2 || b.Unproved != "" {
-				t.Errorf("format %d: the record needs format %d: %+v", format, got, b)
-			}
-			w.expectNoScratch()
-			w.archive.set(func() { w.archive.diskUsed = 0 })
-			w.advance(time.Hour)
-			if b := w.backup(); b.Unproved != "" || len(b.Warnings) > 0 || !b.Proved.Equal(b.Saved) {
-				t.Errorf("format %d, with space again: %+v", format, b)
-			}
-		})
-	}
+	withBackupDetails(t, keepOne(nil), func(w *world) {
+		w.advance(time.Hour)
+		w.archive.write("jaco_shop_data", "4 orders")
+		w.archive.set(func() { w.archive.diskUsed, w.archive.restore = fakeDiskSize-fakeDiskSize/50-5, 0 })
+		w.advance(3 * time.Hour)
+		w.expectStored("3 orders:read-back", "4 orders:")
+		b := w.backup()
+		if w.archive.restore != 0 || b.Problem != "" || b.Unproved != "" {
+			t.Errorf("%d restores, record %+v", w.archive.restore, b)
+		}
+		if len(b.Warnings) != 1 || !strings.Contains(b.Warnings[0].Message, "not enough free disk space") {
+			t.Errorf("warnings = %+v, want a warning about disk space", b.Warnings)
+		}
+		w.expectNoScratch()
+		w.archive.set(func() { w.archive.diskUsed = 0 })
+		w.advance(time.Hour)
+		if b := w.backup(); b.Unproved != "" || len(b.Warnings) > 0 || !b.Proved.Equal(b.Saved) {
+			t.Errorf("with space again: %+v", b)
+		}
+	})
 }
 
 func TestLoadStopsWhenDiskRunsLow(t *testing.T) {

@@ -54,7 +54,6 @@ func TestStateBackups(t *testing.T) {
 		w.kill()
 		w.archive = newFakeArchive()
 		w.clusterState = &fakeCluster{archive: w.archive}
-		w.state.format = cluster.FormatNewest
 		w.state.accept(view)
 		w.start()
 		own := func() cluster.Backup {
@@ -108,7 +107,6 @@ func TestNewKeysStartStateBackup(t *testing.T) {
 		w.kill()
 		w.archive = newFakeArchive()
 		w.clusterState = &fakeCluster{archive: w.archive, votes: true}
-		w.state.format = cluster.FormatNewest
 		w.state.accept(view)
 		for _, step := range []struct {
 			name    string

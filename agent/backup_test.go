@@ -33,11 +33,10 @@ func withBackups(t *testing.T, view *verified.View, scenario func(*world)) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive = newFakeArchive()
-		w.state.format = cluster.FormatRelease2
 		w.state.accept(view)
 		w.start()
 		w.state.assign(assigned("a")...)
-		w.advance(time.Second)
+		w.advance(3 * time.Second) // the node lists the target before it creates each volume
 		w.expect("a=Running")
 		w.archive.write("jaco_shop_data", "3 orders")
 		scenario(w)
@@ -198,7 +197,7 @@ func TestRestore(t *testing.T) {
 				w.archive.takes, w.archive.restore = time.Minute, 0
 				w.archive.mu.Unlock()
 				w.state.assign(next)
-				w.advance(90 * time.Second)
+				w.advance(150 * time.Second) // two listings of the target precede the restore
 				if r := w.state.get("b"); r.Code() != cluster.ReplicaRestoring {
 					t.Errorf("during the restore, the replica is %s with reason %q", r.Phase, r.Reason)
 				}
@@ -224,7 +223,7 @@ func TestRestore(t *testing.T) {
 				w.advance(time.Second)
 				next.ID, next.Attempt = "c", 1
 				w.state.assign(next)
-				w.advance(10 * time.Second)
+				w.advance(20 * time.Second) // the check for a reverted disk times out
 				w.expect("a=Stopped b=Failed c=Running")
 				if w.archive.data["jaco_shop_data.latest"] != "4 orders" || w.archive.restore != before {
 					t.Error("the volume was restored again after a restart")
@@ -262,7 +261,7 @@ func TestRestoreIsNotDisturbed(t *testing.T) {
 		next.SpecHash, next.Revision = "hash-2", rev2
 		other.Deployment, other.Revision = "reader", rev2
 		w.state.assign(next)
-		w.advance(90 * time.Second)
+		w.advance(150 * time.Second) // two listings of the target precede the restore
 		if mark := w.mark(latest); !mark.Restoring {
 			t.Fatalf("no restore is in progress: mark %+v", mark)
 		}
@@ -287,7 +286,6 @@ func TestPartialRestoreIsDiscarded(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive = newFakeArchive()
-		w.state.format = cluster.FormatNewest
 		labels := map[string]string{engine.LabelCluster: "earlier", engine.LabelDeployment: "shop", engine.LabelVolume: "data", engine.LabelRestored: noon.Format(time.RFC3339)}
 		w.engine.volumes["jaco_shop_data"] = engine.Volume{Name: "jaco_shop_data", Labels: labels, Mark: engine.CopyMark{Partial: true, Restoring: true}}
 		w.state.accept(backedUp(nil))
@@ -311,12 +309,11 @@ func TestPartialRestoreIsDiscarded(t *testing.T) {
 func TestRestoreWithoutBackup(t *testing.T) {
 	view := backedUp(nil)
 	d := view.Deployments["shop"].Desired
-	d.Volumes[0].Restore, d.Volumes[0].Engine = &desired.VolumeRestore{At: noon}, "jaco_shop_data.x"
+	d.Volumes[0].Restore, d.Volumes[0].Engine = &desired.VolumeRestore{At: noon}, latestVolume
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive = newFakeArchive()
-		w.state.format = cluster.FormatRelease2
-		w.state.volumes["jaco_shop_data.x"] = cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data.x", State: cluster.VolumePlanned}
+		w.state.volumes[latestVolume] = cluster.Volume{Node: "node-1", DockerName: latestVolume, State: cluster.VolumePlanned}
 		w.archive.breaks("main", fmt.Errorf("no route: %w", backup.ErrTargetUnavailable))
 		w.state.accept(view)
 		w.start()
@@ -377,7 +374,7 @@ func TestDueBackups(t *testing.T) {
 		{"live copy on another node", "10:00:00", nil, []cluster.Volume{held, elsewhere}, cluster.Backup{}, false, time.Time{}},
 		{"missing volume", "10:00:00", nil, nil, cluster.Backup{}, false, time.Time{}},
 	} {
-		due, wake := backup.Due(backup.Input{Node: "node-1", Now: at(test.now), View: backedUp(test.change), Volumes: test.volumes, Last: func(cluster.DataName) cluster.Backup { return test.last }})
+		due, wake := backup.Due(backup.Input{Format: cluster.FormatNewest, Node: "node-1", Now: at(test.now), View: backedUp(test.change), Volumes: test.volumes, Last: func(cluster.DataName) cluster.Backup { return test.last }})
 		if (len(due) == 1) != test.due || !wake.Equal(test.wake) {
 			t.Errorf("%s: %d due, wake at %s; want %t, %s", test.name, len(due), wake, test.due, test.wake)
 		}

@@ -19,7 +19,6 @@ func TestReportsWhetherUnhealthyReplicaResponds(t *testing.T) {
 		responds := probeAnswer{err: engine.ResponseError("GET /healthz: 503")}
 		hangs := probeAnswer{err: errSick}
 		w.kill()
-		w.state.format = cluster.FormatRelease8
 		probes.set(probeAnswer{})
 		w.start()
 		w.advance(time.Second)

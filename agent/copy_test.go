@@ -100,7 +100,6 @@ func withCopies(t *testing.T, node string, scenario func(*world)) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive, w.copies = newFakeArchive(), &fakeCopies{takes: time.Second}
-		w.state.format = cluster.FormatNewest
 		w.state.accept(shopOn(node))
 		w.start()
 		scenario(w)

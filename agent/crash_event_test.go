@@ -12,22 +12,17 @@ import (
 func TestCrashEvent(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		format uint32
 		policy desired.RestartCondition
 		exit   int
 		want   bool
 	}{
-		{"a crash", cluster.FormatRelease3, desired.RestartAny, 7, true},
-		{"a crash without a restart", cluster.FormatRelease3, desired.RestartNone, 7, true},
-		{"exit code 0 with a restart", cluster.FormatRelease3, desired.RestartAny, 0, true},
-		{"a success", cluster.FormatRelease3, desired.RestartOnFailure, 0, false},
-		{"the leader may refuse the event", cluster.FormatRelease2, desired.RestartAny, 7, false},
+		{"a crash", desired.RestartAny, 7, true},
+		{"a crash without a restart", desired.RestartNone, 7, true},
+		{"exit code 0 with a restart", desired.RestartAny, 0, true},
+		{"a success", desired.RestartOnFailure, 0, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inWorld(t, "", func(w *world) {
-				w.state.mu.Lock()
-				w.state.format = tt.format
-				w.state.mu.Unlock()
 				d := shop("1", 3)
 				d.Services[0].Restart.Condition = tt.policy
 				w.state.accept(accepted(rev1, d, nil))

@@ -231,7 +231,7 @@ func (d *differ) planStart(r cluster.Replica, c *engine.Container) {
 		attachments = append(attachments, routeAttachment(&r))
 	}
 	d.addAction(action{kind: actStart, key: r.ID, replica: r, service: s, accepted: a, container: c, retry: m.failed == actStart, joins: joins,
-		attachments: attachments, view: d.view, format: d.format, records: d.recorded,
+		attachments: attachments, view: d.view, records: d.recorded,
 		unnamed: unnamed, verifiedRequest: verified})
 	if m.failed == actStart {
 		d.reportLastFailure(r)
@@ -530,7 +530,9 @@ func (d *differ) outcomeReport(r cluster.Replica, c *engine.Container, o outcome
 
 // report adds rep to the plan, unless the state already reflects it.
 func (d *differ) report(r cluster.Replica, rep cluster.ReplicaReport) {
-	rep = rep.ForFormat(d.format)
+	if rep.Reason != "" && rep.ReasonCode == "" {
+		rep.ReasonCode = cluster.ReplicaOther // readers parse the text of a reason that has no code
+	}
 	if rep.Phase != "" && changesRecord(r, rep) {
 		d.plan.reports = append(d.plan.reports, rep)
 	}

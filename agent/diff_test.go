@@ -29,6 +29,8 @@ func newScene() *scene {
 		containers: map[string]engine.Container{},
 		volumes:    map[string]engine.Volume{},
 		memory:     map[string]memory{},
+
+		inventoryComplete: true,
 	}}
 }
 
@@ -347,6 +349,7 @@ func TestDiffVolumes(t *testing.T) {
 	}
 	present := func(s *scene, name, deployment, volume string) {
 		s.volumes[name] = engine.Volume{Name: name, Labels: map[string]string{engine.LabelCluster: testCluster, engine.LabelDeployment: deployment, engine.LabelVolume: volume}}
+		s.records = []cluster.Volume{{DockerName: name, Deployment: deployment, Name: volume, State: cluster.VolumePresent}}
 	}
 	checkPlans(t, []diffCase{
 		{"given up", func(s *scene) {

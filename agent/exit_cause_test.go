@@ -23,12 +23,6 @@ func (w *world) eventsOf(kind cluster.EventType) (messages []string) {
 	return messages
 }
 
-func (w *world) setFormat(format uint32) {
-	w.state.mu.Lock()
-	defer w.state.mu.Unlock()
-	w.state.format = format
-}
-
 func TestOOMKills(t *testing.T) {
 	proc := fstest.MapFS{}
 	kills := OOMKills{Proc: proc}
@@ -57,7 +51,6 @@ func TestKillForTheMachinesMemory(t *testing.T) {
 		inWorld(t, "", func(w *world) {
 			w.kill()
 			w.configure = func(d *Deps) { d.RecentOOMKill = func(time.Time) bool { return test.hasKilled } }
-			w.setFormat(cluster.FormatNewest)
 			w.start()
 			w.state.assign(assigned("a")...)
 			w.advance(2 * time.Second)
@@ -76,16 +69,14 @@ func TestKillForTheMachinesMemory(t *testing.T) {
 func TestBootIsAnEvent(t *testing.T) {
 	const powerLoss = "node node-1 has booted after a power loss or a crash, which stopped 1 container"
 	for name, test := range map[string]struct {
-		format    uint32
 		code      int
 		turnedOff []string
 		want      []string
 	}{
-		"a power cut": {cluster.FormatNewest, exitPowerLost, nil, []string{powerLoss}},
-		"a reboot": {cluster.FormatNewest, 0, []string{"a-c"},
+		"a power cut": {exitPowerLost, nil, []string{powerLoss}},
+		"a reboot": {0, []string{"a-c"},
 			[]string{"node node-1 has booted after a shutdown, which stopped 1 container"}},
-		"a crash":         {cluster.FormatNewest, 1, nil, nil},
-		"an older leader": {cluster.FormatRelease7, exitPowerLost, nil, nil},
+		"a crash": {1, nil, nil},
 	} {
 		inWorld(t, "", func(w *world) {
 			w.state.assign(assigned("a")...)
@@ -96,8 +87,7 @@ func TestBootIsAnEvent(t *testing.T) {
 			w.ready = make(chan struct{})
 			w.start()
 			w.advance(time.Second)
-			w.setFormat(test.format) // the state loads after the first listing
-			close(w.ready)
+			close(w.ready) // the state loads after the first listing
 			w.advance(time.Minute)
 			if got := w.eventsOf(cluster.EventBooted); !slices.Equal(got, test.want) {
 				t.Errorf("%s: events = %q, want %q", name, got, test.want)

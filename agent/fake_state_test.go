@@ -56,7 +56,6 @@ type fakeState struct {
 	view     *verified.View
 	index    uint64
 	changed  chan struct{}
-	format   uint32
 	volumes  map[string]cluster.Volume // by the engine's name
 	told     bool
 	meta     *cluster.Meta
@@ -90,7 +89,6 @@ type fakeSnapshot struct {
 	index    uint64
 	replicas []cluster.Replica
 	claims   []cluster.Claim
-	format   uint32
 	volumes  []cluster.Volume
 	told     bool
 	// forgotten holds the commits that the state lacks.
@@ -111,7 +109,7 @@ type fakeExtras struct {
 	paths     []cluster.HostPath
 }
 
-func (s fakeSnapshot) Format() uint32 { return s.format }
+func (s fakeSnapshot) Format() uint32 { return cluster.FormatNewest }
 func (s fakeSnapshot) VolumesOnNode(string) []cluster.Volume {
 	return slices.DeleteFunc(slices.Clone(s.volumes), func(v cluster.Volume) bool { return v.Node == "node-2" })
 }
@@ -184,7 +182,7 @@ func (s *fakeState) Read() Snapshot {
 	defer s.mu.Unlock()
 	return fakeSnapshot{
 		s.meta,
-		s.index, slices.Collect(maps.Values(s.replicas)), slices.Clone(s.claims), s.format, slices.Collect(maps.Values(s.volumes)), s.told, s.forgotten, s.elsewhere, nil, maps.Clone(s.backups), s.arriving, s.statuses, s.demanded, s.extra,
+		s.index, slices.Collect(maps.Values(s.replicas)), slices.Clone(s.claims), slices.Collect(maps.Values(s.volumes)), s.told, s.forgotten, s.elsewhere, nil, maps.Clone(s.backups), s.arriving, s.statuses, s.demanded, s.extra,
 	}
 }
 
@@ -338,7 +336,7 @@ func (s *fakeState) Backup(_ context.Context, r *cluster.ReportBackup) error {
 		s.backups = map[cluster.DataName]cluster.Backup{}
 	}
 	b := r.Backup
-	if s.format >= cluster.FormatRelease4 && r.Node != "" {
+	if r.Node != "" {
 		b.Node, b.DockerName = r.Node, r.DockerName
 	}
 	s.backups[cluster.DataName{Deployment: b.Deployment, Volume: b.Volume}] = b

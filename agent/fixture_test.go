@@ -47,7 +47,7 @@ func shop(tag string, replicas int) *desired.Deployment {
 // accepted returns a view with one deployment at the given revision.
 func accepted(rev signing.Hash, d *desired.Deployment, previous *verified.Accepted) *verified.View {
 	return &verified.View{Deployments: map[string]*verified.Accepted{
-		d.Name: {Name: d.Name, Revision: rev, Desired: d, Previous: previous},
+		d.Name: {Name: d.Name, Revision: rev, Rules: signing.RulesRelease8, Desired: d, Previous: previous},
 	}}
 }
 
@@ -74,11 +74,13 @@ func containerOf(r cluster.Replica) engine.Container {
 	}
 }
 
+var update = flag.Bool("update", false, "rewrite the golden files")
+
 // golden compares got with a file below testdata.
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
-	if flag.Lookup("update").Value.String() == "true" { // package clustertest defines the flag
+	if *update {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -31,7 +31,7 @@ func withPathBackups(t *testing.T, content cluster.PathContent, change func(*des
 		d.Services[0].Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: "/srv/db", Target: "/data"}}
 		d.Services[0].PathBackups = []desired.Volume{{Name: pathName.Volume, Backup: d.Volumes[0].Backup, HostPath: &desired.BackedUpPath{Path: "/srv/db", Service: "web"}}}
 		d.Volumes = nil
-		w.archive, w.state.format = newFakeArchive(), cluster.FormatNewest
+		w.archive = newFakeArchive()
 		w.archive.write("/srv/db", "3 orders")
 		w.state.extra.paths = []cluster.HostPath{{
 			Node: "node-1", Path: "/srv/db", Content: content, Claim: 1, Writers: []cluster.PathWriter{{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "web"}, Slot: 1}},

@@ -42,7 +42,7 @@ func TestPathChecker(t *testing.T) {
 	start := func(recovered time.Time, paths []cluster.HostPath) {
 		var err error
 		if reporter.state, err = cluster.NewMemoryState(cluster.Records{
-			Meta: cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatRelease4, ActionsFrom: recovered, Recovered: !recovered.IsZero()}, Nodes: []cluster.Node{{Name: "n1"}}, HostPaths: paths,
+			Meta: cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatNewest, ActionsFrom: recovered, Recovered: !recovered.IsZero()}, Nodes: []cluster.Node{{Name: "n1"}}, HostPaths: paths,
 		}, 1, time.Unix(2e9, 0)); err != nil {
 			t.Fatal(err)
 		}
@@ -95,7 +95,7 @@ func TestPathChecker(t *testing.T) {
 func TestEmptyHostPathIsCheckedSoonAfterAStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		writer := cluster.PathWriter{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}}
-		state := &fakeState{replicas: map[string]cluster.Replica{}, changed: make(chan struct{}), view: &verified.View{}, format: cluster.FormatRelease4}
+		state := &fakeState{replicas: map[string]cluster.Replica{}, changed: make(chan struct{}), view: &verified.View{}}
 		state.extra.paths = []cluster.HostPath{{Node: "n1", Path: "/srv/db", Content: cluster.PathEmpty, Claim: 1, Writers: []cluster.PathWriter{writer}}}
 		var checks atomic.Int64
 		c := &pathChecker{node: "n1", state: state, views: state, inspect: func(context.Context, string) cluster.PathContent {
@@ -184,25 +184,22 @@ func TestReplicaFromBeforeRecoveryWaitsForData(t *testing.T) {
 }
 
 func TestMountedFileIsReported(t *testing.T) {
-	for format, want := range map[uint32]bool{cluster.FormatRelease7: false, cluster.FormatRelease8: true} {
-		records := cluster.Records{Meta: cluster.Meta{ID: "0123456789abcdef", Format: format},
-			Nodes: []cluster.Node{{Name: "n1"}}}
-		state, err := cluster.NewMemoryState(records, 1, time.Unix(2e9, 0))
-		if err != nil {
-			t.Fatal(err)
-		}
-		c := &pathChecker{
-			node: "n1", reporter: &pathReporter{t: t, state: state}, log: slog.New(slog.DiscardHandler),
-			inspect: func(context.Context, string) cluster.PathContent { return cluster.PathFile },
-		}
-		mounts := []desired.Mount{{Kind: desired.BindMount, Source: "/srv/settings.php"}}
-		wiki := &desired.Deployment{Services: []desired.Service{{Name: "web", Container: desired.Container{Mounts: mounts}}}}
-		c.check(t.Context(), &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"wiki": {Desired: wiki}}},
-			state.Read())
-		if paths := state.Read().HostPaths(); len(paths) != 1 || paths[0].Content != cluster.PathFilled ||
-			paths[0].IsFile != want {
-			t.Errorf("in format %d, the records are %+v", format, paths)
-		}
+	records := cluster.Records{Meta: cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatNewest},
+		Nodes: []cluster.Node{{Name: "n1"}}}
+	state, err := cluster.NewMemoryState(records, 1, time.Unix(2e9, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &pathChecker{
+		node: "n1", reporter: &pathReporter{t: t, state: state}, log: slog.New(slog.DiscardHandler),
+		inspect: func(context.Context, string) cluster.PathContent { return cluster.PathFile },
+	}
+	mounts := []desired.Mount{{Kind: desired.BindMount, Source: "/srv/settings.php"}}
+	wiki := &desired.Deployment{Services: []desired.Service{{Name: "web", Container: desired.Container{Mounts: mounts}}}}
+	c.check(t.Context(), &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"wiki": {Desired: wiki}}},
+		state.Read())
+	if paths := state.Read().HostPaths(); len(paths) != 1 || paths[0].Content != cluster.PathFilled || !paths[0].IsFile {
+		t.Errorf("the records are %+v", paths)
 	}
 }
 
@@ -216,18 +213,16 @@ func TestHeldRevisionIsWatched(t *testing.T) {
 	view := &verified.View{Claim: 2, Deployments: map[string]*verified.Accepted{"shop": shop}}
 	for _, test := range []struct {
 		name    string
-		format  uint32
 		awaits  []string
 		content cluster.PathContent
 		want    time.Duration
 	}{
-		{"held", cluster.FormatNewest, []string{"/srv/old"}, cluster.PathEmpty, pathRetryDelay},
-		{"held and filled", cluster.FormatNewest, []string{"/srv/old"}, cluster.PathFilled, 0},
-		{"starting", cluster.FormatNewest, nil, cluster.PathEmpty, 0},
-		{"a format without holds", cluster.FormatRelease4, nil, cluster.PathEmpty, pathRetryDelay},
+		{"held", []string{"/srv/old"}, cluster.PathEmpty, pathRetryDelay},
+		{"held and filled", []string{"/srv/old"}, cluster.PathFilled, 0},
+		{"starting", nil, cluster.PathEmpty, 0},
 	} {
 		state, err := cluster.NewMemoryState(cluster.Records{
-			Meta:        cluster.Meta{ID: "0123456789abcdef", Format: test.format},
+			Meta:        cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatNewest},
 			Nodes:       []cluster.Node{{Name: "n1"}},
 			Deployments: []cluster.DeploymentStatus{{Name: "shop", Hold: cluster.Hold{Awaits: test.awaits}}},
 		}, 1, time.Unix(2e9, 0))

@@ -10,7 +10,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 func TestReportsVolumesOfBothImages(t *testing.T) {
@@ -40,7 +39,6 @@ func TestReportsVolumesOfBothImages(t *testing.T) {
 				d := shop("2", 3)
 				d.Services[0].Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
 				next := accepted(rev2, d, w.state.view.Deployments["shop"])
-				next.Deployments["shop"].Rules = signing.RulesRelease7
 				w.state.accept(next)
 				w.advance(2 * mountRetryDelay)
 				w.expect("a=Running")

@@ -124,7 +124,7 @@ func (l *loop) reconcile(ctx context.Context) time.Time {
 	}
 	l.forget(in, assigned, p.waiting)
 	l.execute(ctx, in, p)
-	l.auditBoot(in.format)
+	l.auditBoot()
 	l.reports.setPending(now, p.reports, p.volumes, assigned, l.events)
 	l.events = nil
 	l.settled.add(snapshot, in, p)
@@ -199,7 +199,8 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 		alone:         l.Isolation.Alone(),
 	}
 	snapshot := l.State.Read()
-	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), l.statuses.read(snapshot)
+	in.index = snapshot.Index()
+	in.deployments = l.statuses.read(snapshot)
 	in.records, in.inventoryComplete = l.disk.recordsIn(snapshot, l.cfg.Node), snapshot.HasInventory(l.cfg.Node)
 	in.exitsWithEngine = !l.info.LiveRestore
 	if era := snapshot.Meta().Era(); era.Recovered {

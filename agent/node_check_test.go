@@ -55,7 +55,6 @@ func withNodeCheck(t *testing.T, retries int, startPeriod time.Duration, scenari
 		}
 		w.kill()
 		w.engine.probes.set(probeAnswer{err: errSick})
-		w.state.format = cluster.FormatRelease7
 		w.state.accept(accepted(rev1, d, nil))
 		w.start()
 		w.state.assign(assigned("a")...)
@@ -170,7 +169,7 @@ func TestDumpNeedsPassingNodeCheck(t *testing.T) {
 			view := keepOne(commands)
 			view.Deployments["shop"].Desired.Services[0].Container.NodeCheck = &desired.NodeCheck{Port: 80, Interval: time.Minute, Retries: 3}
 			w.kill()
-			w.archive, w.state.format = newFakeArchive(), cluster.FormatRelease3
+			w.archive = newFakeArchive()
 			w.archive.write("jaco_shop_data", "3 orders")
 			w.engine.probes.set(probeAnswer{err: err})
 			w.state.accept(view)

@@ -35,7 +35,7 @@ func shopOnNodeNetwork(routes ...desired.Route) *verified.View {
 	return accepted(rev1, d, nil)
 }
 
-// TestRouteNetwork changes the log format and the routes of a running replica. Neither may replace its container.
+// TestRouteNetwork changes the routes of a running replica, which must not replace its container.
 func TestRouteNetwork(t *testing.T) {
 	route := desired.Route{Domain: "shop.example.com", Path: "/", Service: "web", Port: 80}
 	inWorld(t, "", func(w *world) {
@@ -51,18 +51,15 @@ func TestRouteNetwork(t *testing.T) {
 		withRoutes := func(routes ...desired.Route) *verified.View {
 			return accepted(rev2, shopOnNodeNetwork(routes...).Deployments["shop"].Desired, first.Deployments["shop"])
 		}
-		w.state.accept(withRoutes(route))
+		w.state.accept(first)
 		w.state.assign(assigned("a")...)
-		want("before the upgrade", "a", false)
+		want("without a route", "a", false)
 
 		w.gate.set("closed", func() { w.gate.closed[shopRoutes] = "not isolated yet" })
-		w.state.mu.Lock()
-		w.state.format = cluster.FormatRelease5
-		w.state.mu.Unlock()
 		w.state.accept(withRoutes(route))
 		want("before the network is isolated", "a", false)
 		w.gate.set("open", func() { clear(w.gate.closed) })
-		want("after the upgrade", "a", true)
+		want("with a route", "a", true)
 
 		b := assigned("a", "b")[1]
 		w.state.assign(b)

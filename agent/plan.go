@@ -59,11 +59,9 @@ type input struct {
 	inventoryComplete bool
 	// checked holds the results of the port watcher, by container ID.
 	checked map[string]checkResult
-	// format is the cluster's log format.
-	format uint32
-	memory map[string]memory // by action key
-	health healthHistory
-	alone  bool // see Isolation
+	memory  map[string]memory // by action key
+	health  healthHistory
+	alone   bool // see Isolation
 	// exitsWithEngine is set if the containers stop with the engine, because it has no live-restore.
 	exitsWithEngine bool
 	// recoveredAt is when the cluster was last recovered or restored, or zero.
@@ -206,9 +204,7 @@ type action struct {
 	// joins is the ID of the container whose network to share (network_mode: service:NAME).
 	joins string
 	// view is the verified desired state, for actStart and actRemove.
-	view *verified.View
-	// format is the cluster's log format, for actStart.
-	format  uint32
+	view    *verified.View
 	records map[string]*cluster.Volume // for actStart: volume records by engine name
 	unnamed map[string]string          // for actStart: the slot's unnamed volumes, by mount path
 	volume  verified.PrunedVolume      // for actRemoveVolume, actDiscard and actMeasure

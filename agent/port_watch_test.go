@@ -47,12 +47,11 @@ func routedShop(port uint16) *desired.Deployment {
 }
 
 // withRoutedReplica runs a scenario after replica a has started with a route to port 80.
-func withRoutedReplica(t *testing.T, format uint32, sockets engine.PortCheck, scenario func(*world, *fakePorts)) {
+func withRoutedReplica(t *testing.T, sockets engine.PortCheck, scenario func(*world, *fakePorts)) {
 	t.Helper()
 	inWorld(t, "", func(w *world) {
 		ports := &fakePorts{sockets: sockets}
 		w.kill()
-		w.state.format = format
 		w.wrap = func(e engine.Engine) engine.Engine {
 			return struct {
 				engine.Engine
@@ -77,7 +76,7 @@ func (w *world) expectPorts(when string, want cluster.PortState) {
 
 func TestPortOpensAndCloses(t *testing.T) {
 	listening := engine.PortCheck{Open: []uint16{80}}
-	withRoutedReplica(t, cluster.FormatRelease3, engine.PortCheck{}, func(w *world, ports *fakePorts) {
+	withRoutedReplica(t, engine.PortCheck{}, func(w *world, ports *fakePorts) {
 		w.expectPorts("while starting", cluster.PortState{Closed: "80"})
 		ports.set(listening, nil)
 		w.advance(time.Second)
@@ -107,7 +106,7 @@ func TestPortOpensAndCloses(t *testing.T) {
 }
 
 func TestPortOnLoopback(t *testing.T) {
-	withRoutedReplica(t, cluster.FormatRelease3, engine.PortCheck{Loopback: []uint16{80}, Other: []uint16{4000}}, func(w *world, ports *fakePorts) {
+	withRoutedReplica(t, engine.PortCheck{Loopback: []uint16{80}, Other: []uint16{4000}}, func(w *world, ports *fakePorts) {
 		want := cluster.PortState{Closed: "80", Loopback: "80", Other: "4000"}
 		w.expectPorts("at first", want)
 		ports.set(engine.PortCheck{Loopback: []uint16{80}, Other: []uint16{4001}}, nil)
@@ -117,7 +116,7 @@ func TestPortOnLoopback(t *testing.T) {
 }
 
 func TestRoutePortChanges(t *testing.T) {
-	withRoutedReplica(t, cluster.FormatRelease3, engine.PortCheck{Open: []uint16{80, 82}}, func(w *world, _ *fakePorts) {
+	withRoutedReplica(t, engine.PortCheck{Open: []uint16{80, 82}}, func(w *world, _ *fakePorts) {
 		w.state.converge(rev1)
 		first := w.state.View().Deployments["shop"]
 		w.state.accept(accepted(rev2, routedShop(81), first))
@@ -130,13 +129,5 @@ func TestRoutePortChanges(t *testing.T) {
 		w.state.converge(rev2)
 		w.advance(time.Second)
 		w.expectPorts("without a route", cluster.PortState{})
-	})
-}
-
-func TestPortsAreNotReportedInOlderFormats(t *testing.T) {
-	withRoutedReplica(t, cluster.FormatRelease2, engine.PortCheck{}, func(w *world, _ *fakePorts) {
-		if r := w.state.get("a"); !r.Phase.Live() || r.Ports != (cluster.PortState{}) {
-			t.Errorf("got %+v, want a running replica without ports", r)
-		}
 	})
 }

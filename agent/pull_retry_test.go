@@ -25,7 +25,6 @@ func TestFailedPullHasReasonCode(t *testing.T) {
 	for phase, err := range map[cluster.Phase]error{cluster.Failed: fmt.Errorf("denied: %w", engine.ErrNotFound), cluster.Preparing: errors.New("unauthorized")} {
 		inWorld(t, "", func(w *world) {
 			w.kill()
-			w.state.format = cluster.FormatNewest
 			w.wrap = func(e engine.Engine) engine.Engine { return refusingRegistry{e, err} }
 			w.start()
 			w.state.accept(accepted(rev1, shop("2", 1), nil))

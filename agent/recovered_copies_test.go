@@ -197,6 +197,9 @@ func TestCopyThatMovedAwayAndBack(t *testing.T) {
 			withBackupDetails(t, backedUp(nil), func(w *world) {
 				at := w.store("4 orders", time.Minute, backup.Info{Engine: movedVolume, Generation: 1})
 				w.writeMark(movedVolume, engine.CopyMark{Generation: 2, Partial: partial})
+				if !partial {
+					w.writeSyncMark(movedVolume, time.Now()) // as the first start after the move does
+				}
 				w.recoverCluster()
 				w.replaceReplica("a", "b")
 				if partial {

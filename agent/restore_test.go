@@ -21,7 +21,6 @@ func withRestore(t *testing.T, change func(*desired.Volume), scenario func(*worl
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive = newFakeArchive()
-		w.state.format = cluster.FormatNewest
 		view := backedUp(nil)
 		change(&view.Deployments["shop"].Desired.Volumes[0])
 		w.state.accept(view)

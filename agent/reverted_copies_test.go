@@ -35,6 +35,13 @@ func (m *memorySyncMarks) SetSyncMark(_ context.Context, name string, mark time.
 	return nil
 }
 
+func (w *world) writeSyncMark(engineName string, at time.Time) {
+	w.t.Helper()
+	if err := w.agent.SyncMarks.SetSyncMark(w.t.Context(), engineName, at); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
 // snapshot returns a function that reverts the marks to their current state.
 func (m *memorySyncMarks) snapshot() (revert func()) {
 	m.mu.Lock()
@@ -264,14 +271,26 @@ func TestCrashDuringBackupIsNoRevert(t *testing.T) {
 
 // TestReplacedCopyMakesNoBackup runs a node that has not learned that its volume was replaced.
 func TestReplacedCopyMakesNoBackup(t *testing.T) {
-	for name, later := range map[string]backup.Info{"restored": {Engine: latestVolume}, "moved": {Engine: movedVolume, Generation: 1}} {
+	moved := backup.Info{Engine: movedVolume, Generation: 1}
+	for name, test := range map[string]struct {
+		later       backup.Info
+		hasSyncMark bool
+		want        string
+	}{
+		"restored":             {backup.Info{Engine: latestVolume}, true, "another copy has replaced"},
+		"moved":                {moved, true, "is older than its backup"},
+		"moved without a mark": {moved, false, "another copy has replaced"},
+	} {
 		t.Run(name, func(t *testing.T) {
 			withBackupDetails(t, keepOne(nil), func(w *world) {
-				later.Verification = cluster.VerifiedReadBack
-				w.store("4 orders", 0, later)
+				if !test.hasSyncMark {
+					w.writeSyncMark(movedVolume, time.Time{})
+				}
+				test.later.Verification = cluster.VerifiedReadBack
+				w.store("4 orders", 0, test.later)
 				w.advance(time.Hour)
 				w.expectStored("4 orders:read-back")
-				if problem := w.backup().Problem; !strings.Contains(problem, "another copy has replaced") {
+				if problem := w.backup().Problem; !strings.Contains(problem, test.want) {
 					t.Errorf("the problem is %q", problem)
 				}
 			})

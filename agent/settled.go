@@ -24,7 +24,6 @@ type settledSet struct {
 
 	// The inputs of the last call to compare.
 	view     *verified.View
-	format   uint32
 	statuses cluster.Version
 	assigned []*cluster.Replica
 }
@@ -41,8 +40,8 @@ type settledDeployment struct {
 // compare removes the deployments whose revisions, status or assignments have changed. The parameter
 // assigned lists all of this node's assignments.
 func (s *settledSet) compare(snapshot Snapshot, view *verified.View, assigned []*cluster.Replica) {
-	format, statuses := snapshot.Format(), snapshot.DeploymentStatusesVersion()
-	if view == nil || format != s.format {
+	statuses := snapshot.DeploymentStatusesVersion()
+	if view == nil {
 		s.clear()
 	}
 	if view != s.view {
@@ -60,7 +59,9 @@ func (s *settledSet) compare(snapshot Snapshot, view *verified.View, assigned []
 		}
 	}
 	s.compareAssignments(s.assigned, assigned)
-	s.view, s.format, s.statuses, s.assigned = view, format, statuses, assigned
+	s.view = view
+	s.statuses = statuses
+	s.assigned = assigned
 }
 
 // compareAssignments removes the deployments whose records differ between two lists that are sorted

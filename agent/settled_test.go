@@ -31,7 +31,9 @@ func (s *settledScene) Changed() <-chan struct{} { return nil }
 func newSettledScene(t *testing.T, names ...string) *settledScene {
 	t.Helper()
 	s := &settledScene{loop: idleLoop(t), view: &verified.View{Deployments: map[string]*verified.Accepted{}}, now: noon}
-	s.State, s.Views, s.snapshot.format, s.snapshot.told = s, s, cluster.FormatNewest, true
+	s.State = s
+	s.Views = s
+	s.snapshot.told = true
 	listed := engineListed{at: noon}
 	for _, name := range names {
 		s.accept(name, "1", 0)

@@ -105,8 +105,7 @@ func TestDiffReportsOnlyRealMisbehaviour(t *testing.T) {
 			s.view.Refusal = &signing.Refusal{Reason: cluster.ReasonWrongTime}
 			s.assign(unknown(cluster.Assigned))
 		}, strings.NewReplacer("leader-misbehaviour", "", `outcome a Rejected "`, `outcome a Rejected "`+clockSkewReason,
-			// In this log format, older nodes recognize the report by its prefix.
-			`report a Rejected "`, `report a Rejected "the node refused the newest claim for its time, see to the clocks: `+clockSkewReason).Replace(rejected)},
+			`report a Rejected "`, `report a Rejected "`+clockSkewReason).Replace(rejected)},
 		{"claim was refused for its signature", func(s *scene) {
 			s.view.Refusal = &signing.Refusal{Reason: signing.ReasonUnsigned}
 			s.assign(unknown(cluster.Assigned))

@@ -23,7 +23,7 @@ func TestStaysUnhealthy(t *testing.T) {
 		r := replica("a", cluster.Running)
 		r.Attempt = tt.attempt
 		c := containerOf(r)
-		in := &input{now: noon, view: accepted(rev1, shop("1", 1), nil), format: cluster.FormatRelease5, health: healthHistory{}}
+		in := &input{now: noon, view: accepted(rev1, shop("1", 1), nil), health: healthHistory{}}
 		// untilStays keeps the container in one state, and returns how long the report takes, or 0.
 		untilStays := func(health engine.Health, limit time.Duration) time.Duration {
 			c.Health = health

@@ -93,7 +93,6 @@ func withFailover(t *testing.T, scenario func(*world, *fakeContact)) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive, w.contact = newFakeArchive(), newFakeContact()
-		w.state.format = cluster.FormatNewest
 		w.state.volumes["jaco_shop_data"] = cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
 		w.state.accept(view)
 		w.start()

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -81,7 +80,6 @@ func TestVolumeSizeFollowsGrowth(t *testing.T) {
 
 func TestEmptyVolumeIsReported(t *testing.T) {
 	inWorld(t, "", func(w *world) {
-		w.changeState(func(s *fakeState) { s.format = cluster.FormatNewest })
 		eng := &sizedEngine{}
 		eng.isEmpty.Store(true)
 		w.startOnVolume(eng)
@@ -100,7 +98,6 @@ func TestEmptyVolumeIsReported(t *testing.T) {
 
 func TestEmptyVolumeIsMeasuredAfterItsWriterStops(t *testing.T) {
 	inWorld(t, "", func(w *world) {
-		w.changeState(func(s *fakeState) { s.format = cluster.FormatNewest })
 		eng := &sizedEngine{}
 		eng.isEmpty.Store(true)
 		w.startOnVolume(eng)

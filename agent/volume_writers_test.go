@@ -446,37 +446,34 @@ func TestUnnamedVolumes(t *testing.T) {
 		slices.Sort(out)
 		return out
 	}
-	for _, format := range []uint32{cluster.FormatRelease1, cluster.FormatRelease2} {
-		inWorld(t, "", func(w *world) {
-			d := shop("1", 1)
-			d.Services[0].Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Target: "/extra"}, {Kind: desired.TmpfsMount, Target: "/tmp"}}
-			w.state.format = format
-			w.state.accept(accepted(rev1, d, nil))
-			w.engine.set("its image has volumes", func() {
-				w.engine.images["web:1"] = engine.Image{ID: "sha256:one", Digest: "web@sha256:d1", Volumes: []string{"/data", "/tmp"}}
-			})
-			w.state.assign(assignmentOf("web", "a", 1))
-			w.advance(time.Second)
-			first := volumesOfContainer(w, "a")
-			if len(first) != 2 || !strings.HasPrefix(first[0], "/data=jaco_shop_web.1_") || !strings.HasPrefix(first[1], "/extra=jaco_shop_web.1_") {
-				t.Errorf("unexpected volumes of the first container: %v", first)
-			}
-			w.state.stop("a")
-			w.advance(time.Second)
-			w.state.assign(assignmentOf("web", "b", 1), assignmentOf("web", "c", 2))
-			w.advance(time.Second)
-			if got := volumesOfContainer(w, "b"); !slices.Equal(got, first) {
-				t.Errorf("the replacement has volumes %v, want %v", got, first)
-			}
-			if got := volumesOfContainer(w, "c"); slices.Equal(got, first) {
-				t.Errorf("another slot uses the same volumes: %v", got)
-			}
-			if got := len(w.state.volumes); format == cluster.FormatRelease2 && got != 4 {
-				t.Errorf("%v volumes are recorded, want 4", slices.Sorted(maps.Keys(w.state.volumes)))
-			}
-			w.expectSingleWriter()
+	inWorld(t, "", func(w *world) {
+		d := shop("1", 1)
+		d.Services[0].Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Target: "/extra"}, {Kind: desired.TmpfsMount, Target: "/tmp"}}
+		w.state.accept(accepted(rev1, d, nil))
+		w.engine.set("its image has volumes", func() {
+			w.engine.images["web:1"] = engine.Image{ID: "sha256:one", Digest: "web@sha256:d1", Volumes: []string{"/data", "/tmp"}}
 		})
-	}
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(time.Second)
+		first := volumesOfContainer(w, "a")
+		if len(first) != 2 || !strings.HasPrefix(first[0], "/data=jaco_shop_web.1_") || !strings.HasPrefix(first[1], "/extra=jaco_shop_web.1_") {
+			t.Errorf("unexpected volumes of the first container: %v", first)
+		}
+		w.state.stop("a")
+		w.advance(time.Second)
+		w.state.assign(assignmentOf("web", "b", 1), assignmentOf("web", "c", 2))
+		w.advance(time.Second)
+		if got := volumesOfContainer(w, "b"); !slices.Equal(got, first) {
+			t.Errorf("the replacement has volumes %v, want %v", got, first)
+		}
+		if got := volumesOfContainer(w, "c"); slices.Equal(got, first) {
+			t.Errorf("another slot uses the same volumes: %v", got)
+		}
+		if got := len(w.state.volumes); got != 4 {
+			t.Errorf("%v volumes are recorded, want 4", slices.Sorted(maps.Keys(w.state.volumes)))
+		}
+		w.expectSingleWriter()
+	})
 }
 
 // TestUnnamedVolumeIsElsewhere checks that no empty unnamed volume is created while another node
@@ -552,25 +549,20 @@ func TestAnonymousVolumes(t *testing.T) {
 }
 
 // TestAnonymousVolumeOutlivesItsContainer checks that an anonymous volume is reported even if its
-// container was removed before the log format supported volume records.
+// container is removed at the agent's start.
 func TestAnonymousVolumeOutlivesItsContainer(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		old := assignmentOf("web", "a", 1)
 		old.Phase = cluster.Lost
 		w.engine.runs(engine.ContainerName(old), labelsOf(testCluster, "web", "a"), engine.Mount{Volume: engineNamed, Target: "/data", Writable: true})
-		w.state.format, w.state.told = cluster.FormatRelease1, false
+		w.state.told = false
 		w.state.assign(old)
 		w.start()
 		w.advance(5 * time.Second)
-		if len(w.engine.containers) > 0 || len(w.state.volumes) > 0 {
-			t.Fatalf("containers %v, volumes %v", w.engine.containers, w.state.volumes)
+		if len(w.engine.containers) > 0 {
+			t.Fatalf("containers %v remain", w.engine.containers)
 		}
-		w.state.mu.Lock()
-		w.state.format = cluster.FormatRelease2
-		w.state.changedLocked()
-		w.state.mu.Unlock()
-		w.advance(time.Second)
 		if got := w.state.volumes[engineNamed]; got.Deployment != "shop" || got.Service != "web" || got.Slot != 1 || got.Target != "/data" {
 			t.Errorf("recorded as %+v", got)
 		}

@@ -119,7 +119,7 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []prot
 		return x.findCommandVolumes(ctx, a, volumes)
 	}
 	start := &protection.Start{
-		Replica: a.replica, Service: a.service, Accepted: a.accepted, View: a.view, Format: a.format, Records: a.records,
+		Replica: a.replica, Service: a.service, Accepted: a.accepted, View: a.view, Records: a.records,
 		ReportRestoring: func(reason string) {
 			x.put(startProgress{key: a.key, progress: progress{phase: cluster.Preparing, code: cluster.ReplicaRestoring, reason: reason}})
 		},

@@ -64,7 +64,7 @@ func inWorld(t *testing.T, name string, scenario func(w *world)) {
 			mounted: checkout.New(filepath.Join(t.TempDir(), "files")),
 			state: &fakeState{log: log, replicas: map[string]cluster.Replica{},
 				changed: make(chan struct{}), view: accepted(rev1, shop("1", 3), nil),
-				format: cluster.FormatRelease2, volumes: map[string]cluster.Volume{}, told: true},
+				volumes: map[string]cluster.Volume{}, told: true},
 		}
 		w.start()
 		synctest.Wait()

@@ -42,8 +42,8 @@ func (s *Server) addBuiltinRoutes(config *Config) error {
 }
 
 // dashboardRoutes returns the routes of the dashboard's domain. With an OIDC login, the pages come from
-// a second socket. A header could not prove the login to jacod, because an older edge forwards any
-// header from a client. The read API stays on the first socket, where jacod checks a token.
+// a second socket. Unlike a header, the socket proves the login to jacod, because a client cannot
+// choose it. The read API stays on the first socket, where jacod checks a token.
 func dashboardRoutes(d *desired.Dashboard) []Route {
 	to := func(path string, address netip.AddrPort, auth *desired.RouteAuth) Route {
 		return Route{

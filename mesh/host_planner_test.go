@@ -39,14 +39,12 @@ func changedState(t *rapid.T, old *edgestate.State) *edgestate.State {
 	state.Nodes, state.Services = slices.Clone(old.Nodes), slices.Clone(old.Services)
 	n := &state.Nodes[rapid.IntRange(0, len(state.Nodes)-1).Draw(t, "node")]
 	s := &state.Services[rapid.IntRange(0, len(state.Services)-1).Draw(t, "service")]
-	switch rapid.IntRange(0, 5).Draw(t, "change") {
+	switch rapid.IntRange(0, 4).Draw(t, "change") {
 	case 0:
 		n.Down = !n.Down
 	case 1:
 		s.HostGateway = !s.HostGateway
 	case 2:
-		s.Protected = !s.Protected
-	case 3:
 		s.Endpoints = nil
 	default:
 		address := netip.AddrFrom4([4]byte{10, 64, 0, rapid.Byte().Draw(t, "address")})

@@ -31,7 +31,7 @@ type Snapshot interface {
 	DeploymentStatus(name string) (cluster.DeploymentStatus, bool)
 	// DeploymentStatuses lists the status records of deployments, which include rollbacks.
 	DeploymentStatuses() []cluster.DeploymentStatus
-	// Format returns the log format. Volume records require cluster.FormatRelease2 or later.
+	// Format returns the log format.
 	Format() uint32
 	// VolumesOnNode lists the volume records of a node.
 	VolumesOnNode(node string) []cluster.Volume

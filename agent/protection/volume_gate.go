@@ -15,7 +15,7 @@ import (
 )
 
 // checkDataGate returns an error if the verified.DataGate holds one of a replica's volumes. The scheduler has asked the
-// same gate, but the assignment may come from a restored state or from a leader of an older version.
+// same gate, but the assignment may come from a restored state.
 func checkDataGate(state Snapshot, s *Start, volumes []Volume, now time.Time) error {
 	isNew := func(v Volume) bool {
 		record := s.Records[v.Name]

@@ -35,6 +35,7 @@ func newMeshWorld(t *testing.T, networks int, pool string, draw func(int) int, f
 	init.Meta.Pool = netip.MustParsePrefix(pool)
 	init.Node = clustertest.Node("node-0000")
 	w.rig.Must(init)
+	w.rig.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	w.enter("node-0000")
 	return w
 }
@@ -226,6 +227,7 @@ func BenchmarkBuildEdge(b *testing.B) {
 	init := clustertest.Init()
 	init.Node.Name = "node-0000"
 	r.Must(init)
+	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	nodes, given := thousandNodes()
 	view := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}
 	plan := &cluster.ApplyPlan{Slices: given}

@@ -32,7 +32,10 @@ func attached(name string, networks ...string) desired.Service {
 }
 
 func acceptedDeployment(name string, networks []desired.Network, services ...desired.Service) *verified.Accepted {
-	return &verified.Accepted{Name: name, Revision: signing.Hash{1}, Claim: 1, Desired: &desired.Deployment{Name: name, Services: services, Networks: networks}}
+	return &verified.Accepted{
+		Name: name, Revision: signing.Hash{1}, Claim: 1, Rules: signing.RulesRelease8,
+		Desired: &desired.Deployment{Name: name, Services: services, Networks: networks},
+	}
 }
 
 // edgeView returns a view with these deployments: shop, whose previous revision had an additional
@@ -64,6 +67,7 @@ func edgeRig(t *testing.T) *clustertest.Rig {
 	init.Node.Address = "192.0.2.1:7000"
 	init.Meta.Pool = netip.MustParsePrefix("10.32.0.0/12")
 	r.Must(init)
+	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	for i, name := range []string{"node-2", "node-3", "node-4"} {
 		n := clustertest.Node(name)
 		n.Address = fmt.Sprintf("192.0.2.%d:7000", 2+i)

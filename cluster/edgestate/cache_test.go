@@ -26,7 +26,7 @@ func TestCacheEqualsBuildFromScratch(t *testing.T) {
 		followHistory(t, seed, seen)
 	}
 	for _, feature := range []string{
-		"patch", "whole", "down", "old ingress", "protected", "auth pool", "scraper", "ready backend", "no routes", "removed deployment", "rollback", "hold", "replacing",
+		"patch", "whole", "down", "auth pool", "scraper", "ready backend", "no routes", "removed deployment", "rollback", "hold", "replacing",
 	} {
 		if !seen[feature] {
 			t.Errorf("no history covers %q", feature)
@@ -99,10 +99,8 @@ func recordFeatures(seen map[string]bool, h *history, e *State, message []byte) 
 	record("scraper", e.Metrics != nil && len(e.Metrics.Scrapers) > 0)
 	for _, n := range e.Nodes {
 		record("down", n.Down)
-		record("old ingress", n.OldIngress)
 	}
 	for i := range e.Services {
-		record("protected", e.Services[i].Protected)
 		record("removed deployment", h.view.Deployments[e.Services[i].Deployment] == nil)
 	}
 	for i := range e.Routes {

@@ -44,7 +44,6 @@ func pick[T any](h *history, list ...T) (element T) {
 func newHistory(t *testing.T, seed uint64) *history {
 	t.Helper()
 	h := &history{Rig: edgeRig(t), Rand: rand.New(rand.NewPCG(seed, 0)), view: &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}}
-	h.Must(&cluster.SetFormat{Format: pick(h, cluster.FormatRelease2, cluster.FormatNewest)})
 	for range 20 {
 		h.commit()
 		h.addSlice()
@@ -146,8 +145,8 @@ func (h *history) changeNode() {
 	n, _ := h.State.Read().Node(pick(h, historyNodes...))
 	n.State, n.Version = pick(h, cluster.NodeReady, cluster.NodeReady, cluster.NodeSuspect, cluster.NodeDown), pick(h, "v1", "v0")
 	h.Apply(&cluster.UpdateNode{Node: n})
-	if h.IntN(10) == 0 {
-		h.Apply(pick[cluster.Command](h, &cluster.RemoveNode{Name: "node-3"}, &cluster.SetFormat{Format: cluster.FormatNewest}))
+	if h.IntN(20) == 0 {
+		h.Apply(&cluster.RemoveNode{Name: "node-3"})
 	}
 }
 

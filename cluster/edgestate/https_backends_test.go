@@ -1,7 +1,6 @@
 package edgestate
 
 import (
-	"encoding/json"
 	"slices"
 	"testing"
 )
@@ -32,27 +31,5 @@ func TestOldReplicasKeepTheirScheme(t *testing.T) {
 				t.Errorf("%s, slot %d: HTTPS = %v", route.Route.Key(), b.Slot, b.HTTPS)
 			}
 		}
-	}
-}
-
-// An older edge ignores Backend.HTTPS. It must find no backend rather than send plain HTTP.
-func TestOlderEdgeSeesNoHTTPSBackend(t *testing.T) {
-	e, changed := httpsState(t)
-	data, err := new(Encoder).Encode(e)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var older struct {
-		Pools  [][]Backend `json:"pools"`
-		PoolOf []int       `json:"pool_of"`
-	}
-	if err := json.Unmarshal(data, &older); err != nil {
-		t.Fatal(err)
-	}
-	if got := older.Pools[older.PoolOf[changed]]; len(got) > 0 {
-		t.Errorf("an older edge sees %+v", got)
-	}
-	if got, err := new(Decoder).Decode(data); err != nil || !slices.Equal(got.Routes[changed].Backends, e.Routes[changed].Backends) {
-		t.Errorf("the backends did not survive the round trip: %v", err)
 	}
 }

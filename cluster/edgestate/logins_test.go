@@ -40,7 +40,7 @@ func TestStateHasLogins(t *testing.T) {
 	if diff := cmp.Diff([]string{"db.shop", "10.32.16.36:9091", "db.gone"}, pools); diff != "" {
 		t.Errorf("auth services and their ready backends (-want +got):\n%s", diff)
 	}
-	stored, err := json.Marshal(got.ForDisk())
+	stored, err := json.Marshal(got)
 	if err != nil || len(got.PasswordFiles) != 1 || !strings.Contains(string(stored), got.PasswordFiles[0].Digest) || strings.Contains(string(stored), "ciphertext") {
 		t.Errorf("password files %+v in %s, %v", got.PasswordFiles, stored, err)
 	}

@@ -16,8 +16,6 @@ type patch struct {
 	Networks map[int]Network `json:"networks,omitempty"`
 	Services map[int]Service `json:"services,omitempty"`
 	Pools    []poolPatch     `json:"pools,omitempty"`
-	// TakesSameNetworks is set by a jacod that understands reportMessage.SameNetworks.
-	TakesSameNetworks bool `json:"takes_same_networks,omitempty"`
 }
 
 // poolPatch replaces Backends and Replacing of some routes.

@@ -44,7 +44,6 @@ func TestTrafficFollowsPortsAndNodes(t *testing.T) {
 			r, v := edgeRig(t), routesView()
 			v.Deployments["shop"].Desired.Routes = []desired.Route{routeTo("shop.example.com", "/", "web", 8080)}
 			v.Deployments["blog"].Desired.Routes = nil
-			r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 			shop := v.Deployments["shop"]
 			shop.Revision, shop.Previous.Revision, shop.Previous.Desired.Services = [20]byte{2}, [20]byte{1}, shop.Desired.Services
 			if test.change != nil {

@@ -20,8 +20,9 @@ func (e *State) ReadyReplicas() iter.Seq[ReadyReplica] {
 	return func(yield func(ReadyReplica) bool) {
 		for i := range e.Routes {
 			r := &e.Routes[i]
+			service := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}
 			for _, b := range r.Backends {
-				if b.TakesTraffic() && !yield(ReadyReplica{r.serviceKey(), b.Node, b.Address.Addr(), r.Route.Domain}) {
+				if b.TakesTraffic() && !yield(ReadyReplica{service, b.Node, b.Address.Addr(), r.Route.Domain}) {
 					return
 				}
 			}

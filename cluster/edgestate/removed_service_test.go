@@ -14,7 +14,6 @@ func TestRemovedServiceReleasesItsName(t *testing.T) {
 	r, v := edgeRig(t), edgeView()
 	shop := v.Deployments["shop"]
 	shop.Revision = signing.Hash{2}
-	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	var previous *State
 	hasCron := func() bool {
 		t.Helper()

@@ -13,7 +13,7 @@ import (
 type Report struct {
 	Version string `json:"version"` // the version of the edge's binary
 	PID     int    `json:"pid"`
-	// EnforcesLogins is false for a version that ignores `auth` on routes.
+	// EnforcesLogins is always set. Without it, jacod 0.8.0 would report the edge as outdated.
 	EnforcesLogins bool `json:"enforces_logins,omitempty"`
 	// Applied is the Index of the State that DNS, the firewall and the mesh have applied.
 	Applied uint64 `json:"applied"`
@@ -53,7 +53,7 @@ type SliceStatus struct {
 	Prefix  netip.Prefix `json:"prefix"`
 	Ready   bool         `json:"ready"`
 	Reason  string       `json:"reason,omitempty"` // why the slice is not ready
-	// Reach is the Network.ReachKey that the verified rules enforce. An edge that ignores Network.Reach leaves it empty.
+	// Reach is the Network.ReachKey that the verified rules enforce.
 	Reach string `json:"reach,omitempty"`
 }
 

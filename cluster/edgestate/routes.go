@@ -113,7 +113,6 @@ func (b *builder) routes(deployment string) []Route {
 	for i := range out {
 		route := &a.Desired.Routes[i]
 		out[i] = Route{Deployment: deployment, Route: *route}
-		// A redirect has no backends, so an older edge cannot mistake it for a route without a login.
 		if route.RedirectTo() == "" {
 			out[i].Backends = pools.withLastResort(route, pools.keepEarlierPorts(route, pools.backendsFor(route)))
 			out[i].Replacing = pools.replacing[route.Service]

@@ -243,7 +243,6 @@ func BenchmarkBuildEdgeRoutes(b *testing.B) {
 // revision waits for its backup.
 func TestRoutesFollowHold(t *testing.T) {
 	r := edgeRig(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	running(t, r, "shop", "web", 1, "node-1", cluster.ReplicaReport{Phase: cluster.Running, NoHealthcheck: true, Addresses: "front=10.32.0.18"})
 	r.Must(&cluster.ApplyPlan{
 		Services: []cluster.Service{
@@ -275,7 +274,6 @@ func TestRoutesFollowHold(t *testing.T) {
 
 func TestRespondingReplicasAreLastResort(t *testing.T) {
 	r := edgeRig(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	a := acceptedDeployment("shop", []desired.Network{{Name: "front", Engine: "front"}}, attached("web", "front"))
 	withPage := routeTo("shop.example.com", "/page", "web", 80)
 	withPage.Options = &desired.RouteOptions{UnavailablePage: desired.Page{ContentType: "text/html"}}

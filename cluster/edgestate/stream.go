@@ -7,13 +7,11 @@ import (
 	"sync/atomic"
 )
 
-// jacod and the edge may run different versions, so both ends of a stream start with messages that
-// every version can decode. The edge's reports announce that it accepts patches. The first patch then
-// shows the edge that jacod accepts reports without peers, and says whether they may omit the networks too.
-
 // reportMessage is the wire form of a Report.
 type reportMessage struct {
 	Report
+	// AcceptsPatches is set by every supported edge. After an upgrade that skips releases, jacod may connect
+	// before the edge is replaced, and an edge without this field would read a patch as an empty state.
 	AcceptsPatches bool `json:"accepts_patches,omitempty"`
 	// SamePeers is set if Peers is omitted because it is the same as in the previous report. The edge
 	// reports several times for each state, and Peers has an entry for every node.
@@ -73,10 +71,10 @@ func (c *EdgeCodec) DecodeState(data []byte) (*State, error) { return c.decoder.
 // or networks afterwards.
 func (c *EdgeCodec) EncodeReport(r *Report) ([]byte, error) {
 	m := reportMessage{Report: *r, AcceptsPatches: true}
-	if c.decoder.receivedPatch.Load() && slices.Equal(r.Peers, c.peers) {
+	if slices.Equal(r.Peers, c.peers) {
 		m.Peers, m.SamePeers = nil, true
 	}
-	if c.decoder.takesSameNetworks.Load() && slices.Equal(r.Networks, c.networks) {
+	if slices.Equal(r.Networks, c.networks) {
 		m.Networks, m.SameNetworks = nil, true
 	}
 	data, err := json.Marshal(&m)

@@ -1,7 +1,6 @@
 package edgestate
 
 import (
-	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -31,26 +30,13 @@ func must[T any](value T, err error) func(*testing.T) T {
 
 func isPatch(message []byte) bool { return strings.HasPrefix(string(message), `{"patch"`) }
 
-func TestOlderEdgeReceivesNoPatch(t *testing.T) {
+func TestPatchesNeedAnAnnouncement(t *testing.T) {
 	var feed FeedCodec
 	for _, e := range twoStates(t) {
 		if data := must(feed.EncodeState(e))(t); isPatch(data) {
 			t.Errorf("sent a patch: %s", data)
 		}
-		must(feed.DecodeReport([]byte(`{"version":"5095a4cb","applied":1}`)))(t)
-	}
-}
-
-func TestOlderJacodReceivesAllPeers(t *testing.T) {
-	var encoder Encoder
-	var edge EdgeCodec
-	sent := &Report{MeshStatus: MeshStatus{Peers: []PeerStatus{{Node: "node-2"}}}}
-	for _, e := range twoStates(t) {
-		must(edge.DecodeState(must(encoder.Encode(e))(t)))(t)
-		var got Report
-		if err := json.Unmarshal(must(edge.EncodeReport(sent))(t), &got); err != nil || !slices.Equal(got.Peers, sent.Peers) {
-			t.Errorf("decoded peers %v, error %v", got.Peers, err)
-		}
+		must(feed.DecodeReport([]byte(`{"applied":1}`)))(t)
 	}
 }
 
@@ -65,7 +51,7 @@ func TestStreamOmitsUnchangedData(t *testing.T) {
 		}
 	}
 	for i, e := range twoStates(t) {
-		report(false, PeerStatus{Node: "node-2"})
+		report(i > 0, PeerStatus{Node: "node-2"})
 		data := must(feed.EncodeState(e))(t)
 		if got := must(edge.DecodeState(data))(t); !got.Same(e) || got.Index != e.Index || isPatch(data) != (i == 1) {
 			t.Errorf("state %d is wrong after decoding, or has the wrong form: %.100s", i, data)
@@ -106,26 +92,17 @@ func FuzzDecodeState(f *testing.F) {
 	})
 }
 
-// TestNetworksAreSentOnlyIfChanged also checks that a jacod of log format 13, whose patches lack the
-// announcement, gets all networks.
 func TestNetworksAreSentOnlyIfChanged(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		var feed FeedCodec
-		var edge EdgeCodec
-		for _, e := range twoStates(t) {
-			must(feed.DecodeReport(must(edge.EncodeReport(&Report{}))(t)))(t)
-			message := string(must(feed.EncodeState(e))(t))
-			if older {
-				message = strings.Replace(message, `,"takes_same_networks":true`, "", 1)
-			}
-			must(edge.DecodeState([]byte(message)))(t)
+	var feed FeedCodec
+	var edge EdgeCodec
+	for i, ready := range []bool{false, false, true} {
+		networks := []SliceStatus{{Network: "front", Ready: ready}}
+		data := must(edge.EncodeReport(&Report{Networks: networks}))(t)
+		if got := must(feed.DecodeReport(data))(t); !slices.Equal(got.Networks, networks) {
+			t.Errorf("report %d: decoded %v from %s", i, got.Networks, data)
 		}
-		for i, ready := range []bool{false, false, true} {
-			networks := []SliceStatus{{Network: "front", Ready: ready}}
-			data := must(edge.EncodeReport(&Report{Networks: networks}))(t)
-			if got := must(feed.DecodeReport(data))(t); !slices.Equal(got.Networks, networks) || strings.Contains(string(data), "front") != (older || i != 1) {
-				t.Errorf("older jacod: %t: report %d is %s, and decodes to the networks %v", older, i, data, got.Networks)
-			}
+		if isOmitted := !strings.Contains(string(data), "front"); isOmitted != (i == 1) {
+			t.Errorf("report %d is %s", i, data)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package edgestate
 import (
 	"cmp"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/traffic"
@@ -214,7 +213,6 @@ func (t *Tracker) Mesh() *MeshStatus {
 		return &MeshStatus{Firewall: FirewallStatus{Reason: t.disconnectReason}}
 	}
 	status := t.report.MeshStatus
-	status.OldEdge = !t.report.EnforcesLogins && t.desired != nil && slices.ContainsFunc(t.desired.Routes, hasLogin)
 	if t.report.Problem != "" {
 		status.Firewall.Ready, status.Firewall.Reason = false, t.problem
 	}
