@@ -10,8 +10,6 @@ updates:
         exclude-patterns:
           - "github.com/hashicorp/raft*"
           - "github.com/quic-go/*"
-          - "github.com/compose-spec/*"
-          - "github.com/mattn/go-shellwords"
   - package-ecosystem: gomod
     directories: ["/build/tools/*"]
     schedule: {interval: monthly}

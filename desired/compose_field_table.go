@@ -262,6 +262,7 @@ func storageFields() []field {
 		{path: s + ".secrets.[].gid", verdict: honoured, note: "a number; default 0"},
 		{path: s + ".secrets.[].mode", verdict: honoured, note: "default 0444"},
 		{path: s + ".storage_opt", verdict: honoured, note: "if Docker's storage driver supports the option"},
+		{path: s + ".storage_opt.*", verdict: honoured},
 		{path: s + ".volumes_from", verdict: notPlanned, note: "mount the same named volume in both services"},
 	}
 }

@@ -154,7 +154,7 @@ func (w *worker) sweep(ctx context.Context, writer repo.DirectRepositoryWriter, 
 	before time.Time) (*maintenancestats.SnapshotGCStats, error) {
 	stats, manager := &maintenancestats.SnapshotGCStats{}, writer.ContentManager()
 	err := writer.ContentReader().IterateContents(ctx, content.IterateOptions{IncludeDeleted: true}, func(c content.Info) error {
-		size := int64(c.PackedLength)
+		size := uint64(c.PackedLength)
 		if c.ContentID.Prefix() == manifest.ContentPrefix {
 			stats.InUseSystemContentCount++
 			stats.InUseSystemContentSize += size

@@ -10,17 +10,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
 )
 
 // ExitBrokenPipe is the exit status of a command that was killed by SIGPIPE.
 const ExitBrokenPipe = 128 + 13
 
-var (
-	// shellCommandFlag matches -c and its combinations, such as -ec.
-	shellCommandFlag = regexp.MustCompile(`^-[a-z]*c$`)
-	// shellKeywords start or continue a compound command.
-	shellKeywords = []string{"!", "{", "}", "case", "do", "done", "elif", "else", "esac", "fi", "for", "if", "then", "until", "while"}
-)
+// shellCommandFlag matches -c and its combinations, such as -ec.
+var shellCommandFlag = regexp.MustCompile(`^-[a-z]*c$`)
 
 // WithPipefail rewrites a shell command so that it fails when any stage of a pipeline fails.
 // Otherwise "pg_dump | gzip" would hide the failure of pg_dump. Other commands are returned
@@ -44,40 +42,66 @@ func WithPipefail(command []string) []string {
 	return command
 }
 
+// shellQuote quotes a script. syntax.Quote refuses line breaks for a POSIX shell.
 func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // rewritePipelines emulates pipefail in a list of simple commands. It returns false for a script
-// with anything else: compound commands, nested substitutions, comments or here-documents.
+// with anything else, such as a compound command or a here-document.
 func rewritePipelines(script string) (string, bool) {
-	commands, operators, ok := splitCommands(script)
-	if !ok {
+	file, err := syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(strings.NewReader(script), "")
+	if err != nil {
 		return "", false
 	}
 	var out strings.Builder
-	var pipeline []string
-	for i, command := range commands {
-		words := strings.Fields(command)
-		if len(words) > 0 && slices.Contains(shellKeywords, words[0]) {
+	var copied uint // the offset up to which out has the script
+	for _, statement := range file.Stmts {
+		pipelines, ok := pipelinesOf(statement)
+		if !ok {
 			return "", false
 		}
-		if len(words) == 0 && len(pipeline) > 0 && operators[i] == "\n" { // a pipeline continues on the next line
-			continue
-		}
-		if pipeline = append(pipeline, command); operators[i] != "|" {
-			out.WriteString(checkedPipeline(pipeline) + operators[i])
-			pipeline = nil
+		for _, stages := range pipelines {
+			if len(stages) == 1 {
+				continue
+			}
+			var commands []string
+			for _, stage := range stages {
+				commands = append(commands, script[stage.Pos().Offset():stage.End().Offset()])
+			}
+			out.WriteString(script[copied:stages[0].Pos().Offset()] + checkedPipeline(commands))
+			copied = stages[len(stages)-1].End().Offset()
 		}
 	}
-	return out.String(), true
+	return out.String() + script[copied:], true
+}
+
+// pipelinesOf returns the stages of each pipeline in a statement. It returns false unless all stages are
+// simple commands.
+func pipelinesOf(s *syntax.Stmt) ([][]*syntax.Stmt, bool) {
+	isHereDocument := func(r *syntax.Redirect) bool { return r.Op == syntax.Hdoc || r.Op == syntax.DashHdoc }
+	if s.Negated || s.Background || slices.ContainsFunc(s.Redirs, isHereDocument) {
+		return nil, false
+	}
+	switch command := s.Cmd.(type) {
+	case nil, *syntax.CallExpr:
+		return [][]*syntax.Stmt{{s}}, true
+	case *syntax.BinaryCmd:
+		left, isLeftSimple := pipelinesOf(command.X)
+		right, isRightSimple := pipelinesOf(command.Y)
+		if !isLeftSimple || !isRightSimple {
+			return nil, false
+		}
+		if command.Op == syntax.Pipe {
+			return [][]*syntax.Stmt{slices.Concat(left[0], right[0])}, true
+		}
+		return slices.Concat(left, right), true
+	}
+	return nil, false
 }
 
 // checkedPipeline joins commands into a pipeline that exits with the status of its last failing
 // command. A failing command writes its index and exit status to file descriptor 8. Descriptor 9 is
 // the real standard output.
 func checkedPipeline(commands []string) string {
-	if len(commands) == 1 {
-		return commands[0]
-	}
 	stages := make([]string, len(commands))
 	for i, command := range commands {
 		stages[i] = "{ (" + command + "\n) 8>&- 9>&- || echo \"jaco_" + strconv.Itoa(i) + "=$?\" >&8; }"
@@ -88,54 +112,6 @@ func checkedPipeline(commands []string) string {
 	}
 	return `( eval "$( { ` + strings.Join(stages, " | ") + ` >&9; } 8>&1 )"; exit ` + status + " ) 9>&1"
 }
-
-// splitCommands splits a script at unquoted |, ||, &&, ; and newlines. operators[i] follows
-// commands[i], and the last operator is empty. It returns false for syntax that it does not parse.
-func splitCommands(script string) (commands, operators []string, ok bool) {
-	var quote byte
-	start := 0
-	for i := 0; i < len(script); i++ {
-		c, rest := script[i], script[i:]
-		switch {
-		case quote == '\'':
-			if c == quote {
-				quote = 0
-			}
-		case c == '\\':
-			i++
-		case c == '`' || strings.HasPrefix(rest, "$("):
-			end := len(simpleSubstitution.FindString(rest)) - 1 // the substitution's last byte
-			if end < 0 {
-				return nil, nil, false
-			}
-			i += end
-		case quote != 0:
-			if c == quote {
-				quote = 0
-			}
-		case c == '\'' || c == '"':
-			quote = c
-		case strings.HasPrefix(rest, "${") && strings.Contains(rest, "}"):
-			i += strings.IndexByte(rest, '}')
-		case strings.HasPrefix(rest, ">&") || strings.HasPrefix(rest, "<&") || strings.HasPrefix(rest, ">|"):
-			i++
-		case strings.HasPrefix(rest, "&&") || strings.HasPrefix(rest, "||"):
-			commands, operators = append(commands, script[start:i]), append(operators, rest[:2])
-			i++
-			start = i + 1
-		case c == '|' || c == ';' || c == '\n':
-			commands, operators = append(commands, script[start:i]), append(operators, rest[:1])
-			start = i + 1
-		case strings.IndexByte("()&#", c) >= 0 || strings.HasPrefix(rest, "<<"):
-			return nil, nil, false
-		}
-	}
-	return append(commands, script[start:]), append(operators, ""), quote == 0
-}
-
-// simpleSubstitution matches a command substitution without nesting, such as $(cat
-// "$PASSWORD_FILE").
-var simpleSubstitution = regexp.MustCompile("^(`[^`\\\\]*`" + `|\$\(([^()"'\\` + "`" + `]|"[^()"\\]*"|'[^']*')*\))`)
 
 // MaxEmptyDump is more than the size of any compressed empty stream.
 const MaxEmptyDump = 512

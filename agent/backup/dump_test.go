@@ -40,6 +40,10 @@ func TestPipefail(t *testing.T) {
 		{script: "false | cat; true | cat"},
 		{script: "P=$(echo \"a;b\") sh -c 'echo $P; exit 2' | cat", out: "a;b\n", status: 2},
 		{script: "echo \"${UNSET:-a|b}\" ${UNSET:-c;d} `echo e | cat` | cat", out: "a|b c;d e\n"},
+		{script: "# a | b\nfalse | # c\n cat # d", status: 1},
+		{script: "echo \"$(echo \"$(echo é)\")\" | \\\n cat; 2>&1 false | cat >&2;", out: "é\n", status: 1},
+		{script: "false | cat <<END\ntext\nEND", out: "text\n", status: 1, compound: true},
+		{script: "! false | cat", compound: true},
 		{script: "(echo part; exit 5) | cat", out: "part\n", status: 5, compound: true},
 		{script: "for i in 1; do false | cat; done", status: 1, compound: true},
 	} {

@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
+
+	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -93,7 +94,7 @@ func (p DiskPressure) next(disk engine.Disk) DiskPressure {
 	)
 	switch {
 	case disk.NoInodes:
-		quoted := "'" + strings.ReplaceAll(disk.Path, "'", `'\''`) + "'"
+		quoted, _ := syntax.Quote(disk.Path, syntax.LangBash) // fails only for NUL, which no path contains
 		return DiskPressure{Reason: fmt.Sprintf(inodes, disk.Path, quoted), Exhausted: true}
 	case disk.Fault == engine.DiskFull:
 		return DiskPressure{Reason: fmt.Sprintf(full, disk.Path, advice), Exhausted: true}

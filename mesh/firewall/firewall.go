@@ -144,13 +144,7 @@ func (f *Firewall) stepLocked(l *link, want *Table, result *Result, write bool) 
 // isPermanent reports whether retrying after err is pointless.
 func isPermanent(err error) bool {
 	return errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES) || errors.Is(err, unix.EOPNOTSUPP) ||
-		errors.Is(err, unix.ETIMEDOUT) || isTimeout(err)
-}
-
-// isTimeout reports whether err is a timeout. The link returns one when its context is done.
-func isTimeout(err error) bool {
-	var timeout interface{ Timeout() bool }
-	return errors.As(err, &timeout) && timeout.Timeout()
+		errors.Is(err, unix.ETIMEDOUT) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
 // recordDriftLocked adds the external changes to result.Drift. These are the differences between
@@ -186,10 +180,8 @@ func (f *Firewall) withLink(ctx context.Context, fn func(*link) error) error {
 		f.link = l
 		f.port.Store(l.port)
 	}
-	usable, err := f.link.bindContext(ctx)
-	if err == nil {
-		err = fn(f.link)
-	}
+	usable := f.link.bindContext(ctx)
+	err := fn(f.link)
 	if err == nil && usable() {
 		return nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
@@ -71,18 +70,14 @@ func (l *link) prepare() error {
 
 func (l *link) close() error { return l.batch.CloseLasting() }
 
-// bindContext makes calls on the link fail once ctx is done. The caller must call the returned
-// function afterwards. That function reports whether the link can be reused.
-func (l *link) bindContext(ctx context.Context) (usable func() bool, err error) {
-	deadline, _ := ctx.Deadline() // the zero time means no deadline
-	if err := l.conn.SetDeadline(deadline); err != nil {
-		return nil, fmt.Errorf("set a deadline: %w", err)
-	}
-	stop := context.AfterFunc(ctx, func() {
-		// SetDeadline fails only if the connection is already closed.
-		_ = l.conn.SetDeadline(time.Unix(1, 0))
+// bindContext closes the link once ctx is done, which makes its calls fail. The caller must call the
+// returned function afterwards. That function reports whether the link can be reused.
+//
+// A deadline would not do: nftables.Conn.Flush retries a failed read for as long as replies are waiting.
+func (l *link) bindContext(ctx context.Context) (usable func() bool) {
+	return context.AfterFunc(ctx, func() {
+		_ = l.conn.Close() // the link is discarded
 	})
-	return stop, nil
 }
 
 func stringAttribute(number uint16, value string) netlink.Attribute {

@@ -17,7 +17,7 @@ import (
 	"filippo.io/age/agessh"
 	"filippo.io/age/armor"
 	"filippo.io/age/plugin"
-	"github.com/mattn/go-shellwords"
+	"github.com/google/shlex"
 
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
@@ -70,7 +70,7 @@ func (s *keySearch) addCommand(ctx context.Context, variable string) {
 		return
 	}
 	s.addLater(variable, func() ([]byte, error) {
-		words, err := shellwords.Parse(line)
+		words, err := shlex.Split(line)
 		if err != nil || len(words) == 0 {
 			return nil, errors.New("the value is not a command; check its quotes")
 		}
