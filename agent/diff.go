@@ -570,5 +570,3 @@ func (d *differ) wakeAt(t time.Time) {
 		d.plan.wake = t
 	}
 }
-
-func shortHash(hash string) string { return hash[:min(12, len(hash))] }

@@ -204,7 +204,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 			return err
 		}
 		err = x.startAsSoleWriter(ctx, &a, &spec, id)
-		if later := (*retry.AfterError)(nil); errors.As(err, &later) {
+		if _, isDelayed := errors.AsType[*retry.AfterError](err); isDelayed {
 			return err
 		}
 		return x.classifyEngineError(ctx, "cannot start the container", err)
@@ -292,9 +292,9 @@ func (x *executor) adopt(ctx context.Context, a action, spec engine.ContainerSpe
 	}
 	for _, label := range []string{engine.LabelCluster, engine.LabelReplica, engine.LabelSpec} {
 		if c.Labels[label] != spec.Labels[label] {
-			return "", false, &retry.FinalError{Err: fmt.Errorf("the container name %s is taken by container %s, which does not belong to this replica: "+
+			return "", false, &retry.FinalError{Err: fmt.Errorf("the container name %s is taken by container %.12s, which does not belong to this replica: "+
 				"remove or rename that container",
-				spec.Name, shortHash(c.ID))}
+				spec.Name, c.ID)}
 		}
 	}
 	whole := len(c.Networks) == len(spec.Networks) || spec.Container.Isolation.Network != ""
@@ -441,10 +441,9 @@ func (x *executor) inspectTouched(ctx context.Context, d *actionResult) {
 
 // withError stores err in d, as either a final outcome or a retryable error.
 func (x *executor) withError(ctx context.Context, d actionResult, err error) actionResult {
-	var final *retry.FinalError
-	switch {
+	switch final, isFinal := errors.AsType[*retry.FinalError](err); {
 	case err == nil:
-	case errors.As(err, &final) && ctx.Err() == nil:
+	case isFinal && ctx.Err() == nil:
 		d.outcome = &outcome{phase: cluster.Failed, reason: engine.Reason(final.Error()), code: reasonCodeOf(err)}
 	default:
 		d.err = err

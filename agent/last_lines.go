@@ -195,8 +195,8 @@ func (a *Agent) keptLines(replica string, o engine.LogOptions) ([]engine.LogLine
 // saveBackupOutput saves the output of the command that has failed a backup, if there is any. Clients read it
 // like the log of a removed container, and need the same permission.
 func saveBackupOutput(files LogFiles, log *slog.Logger, r *backup.Run, failure error) {
-	var failed engine.OutputError
-	if !errors.As(failure, &failed) {
+	failed, ok := errors.AsType[engine.OutputError](failure)
+	if !ok {
 		return
 	}
 	about := SavedLog{Container: r.Name.LogName() + "@" + r.Name.Deployment, Deployment: r.Name.Deployment, Service: r.Volume.Backup.Service, Replica: r.Name.LogName()}

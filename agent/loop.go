@@ -532,8 +532,8 @@ func (l *loop) scheduleRetry(m *memory, d actionResult) {
 	if m.failed == actStart {
 		m.digest = ""
 	}
-	var closed *retry.BlockedError
-	if !errors.As(d.err, &closed) { // waiting does not count as a failed attempt
+	_, isBlocked := errors.AsType[*retry.BlockedError](d.err)
+	if !isBlocked { // waiting does not count as a failed attempt
 		m.tries++
 	}
 	m.retryAt, m.writer = d.retryAt, d.writer
@@ -542,7 +542,7 @@ func (l *loop) scheduleRetry(m *memory, d actionResult) {
 	}
 	before := m.lastError
 	m.lastError, m.lastCode = engine.Reason(d.err.Error()), reasonCodeOf(d.err)
-	if closed != nil && sameReason(before, m.lastError) {
+	if isBlocked && sameReason(before, m.lastError) {
 		return // still waiting for the same reason, which was logged before
 	}
 	l.Log.Warn("action did not complete; will retry", append(d.action.logAttrs(), "tries", m.tries, "error", d.err)...)

@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -68,19 +67,7 @@ func (d *differ) timeoutOutcome(r cluster.Replica) (outcome, bool) {
 	return outcome{
 		phase:    cluster.Failed,
 		code:     cluster.ReplicaTimeLimit,
-		reason:   fmt.Sprintf("stopped after exceeding its time limit of %s (%s)", shortDuration(limit), setting),
+		reason:   fmt.Sprintf("stopped after exceeding its time limit of %s (%s)", limit, setting),
 		exitCode: cmp.Or(m.events.exitCode, 137), // a process that exits with 0 on the stop signal has not finished its work
 	}, true
-}
-
-// shortDuration formats a duration without trailing zero units, as in "10m" or "1h".
-func shortDuration(d time.Duration) string {
-	text := d.String()
-	if d%time.Minute == 0 {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if d%time.Hour == 0 {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
 }

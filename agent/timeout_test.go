@@ -29,7 +29,7 @@ func TestTimeout(t *testing.T) {
 		w.expect("a=Running")
 		w.advance(time.Minute)
 		w.expect("a=Failed")
-		if r := w.state.get("a"); r.Succeeded() || r.Drift || !strings.Contains(r.Reason, "time limit of 10m (x-jaco-timeout)") {
+		if r := w.state.get("a"); r.Succeeded() || r.Drift || !strings.Contains(r.Reason, "time limit of 10m0s (x-jaco-timeout)") {
 			t.Errorf("recorded %+v", r)
 		}
 	})

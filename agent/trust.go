@@ -132,8 +132,8 @@ func (d *differ) unknownSpecReason(r cluster.Replica) string {
 		if a.Desired == nil || a.Desired.Service(r.Service) == nil {
 			continue
 		}
-		return fmt.Sprintf("this node has not accepted the assigned definition of %s/%s (spec %s, revision %s)",
-			r.Deployment, r.Service, shortHash(r.SpecHash), r.Revision.Short())
+		return fmt.Sprintf("this node has not accepted the assigned definition of %s/%s (spec %.12s, revision %s)",
+			r.Deployment, r.Service, r.SpecHash, r.Revision.Short())
 	}
 	return fmt.Sprintf("service %s/%s is not in any revision that this node has accepted", r.Deployment, r.Service)
 }

@@ -60,7 +60,7 @@ func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *engin
 			err = x.data.MarkInUse(ctx, a.view, name)
 		}
 	}
-	if wait := (*retry.AfterError)(nil); errors.As(err, &wait) && (a.container == nil || a.retry) {
+	if _, isDelayed := errors.AsType[*retry.AfterError](err); isDelayed && (a.container == nil || a.retry) {
 		_ = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, id) }) // if this fails, the next attempt removes the container
 	}
 	if err == nil && a.command != nil {

@@ -87,7 +87,7 @@ func SliceNetwork(network string, serial int) string {
 // NetworkOfSlice is the inverse of SliceNetwork: it returns the network's name without the serial
 // suffix.
 func NetworkOfSlice(name string) string {
-	network, number, found := cutLast(name, sliceMark)
+	network, number, found := strings.CutLast(name, sliceMark)
 	if !found {
 		return name
 	}
@@ -95,14 +95,6 @@ func NetworkOfSlice(name string) string {
 		return name
 	}
 	return network
-}
-
-func cutLast(s, mark string) (before, after string, found bool) {
-	i := strings.LastIndex(s, mark)
-	if i < 0 {
-		return s, "", false
-	}
-	return s[:i], s[i+len(mark):], true
 }
 
 // NetworkAddresses holds a replica's address in each network (Slice.Network) as a sorted,
@@ -126,7 +118,7 @@ func NewNetworkAddresses(addresses map[string]netip.Addr) NetworkAddresses {
 func (a NetworkAddresses) All() map[string]netip.Addr {
 	all := map[string]netip.Addr{}
 	for part := range strings.FieldsSeq(string(a)) {
-		network, text, _ := cutLast(part, "=")
+		network, text, _ := strings.CutLast(part, "=")
 		if address, err := netip.ParseAddr(text); err == nil {
 			all[network] = address
 		}
@@ -138,7 +130,7 @@ func (a NetworkAddresses) All() map[string]netip.Addr {
 func (a NetworkAddresses) Sorted() iter.Seq2[string, netip.Addr] {
 	return func(yield func(string, netip.Addr) bool) {
 		for part := range strings.FieldsSeq(string(a)) {
-			network, text, _ := cutLast(part, "=")
+			network, text, _ := strings.CutLast(part, "=")
 			if address, err := netip.ParseAddr(text); err == nil && !yield(network, address) {
 				return
 			}
@@ -149,7 +141,7 @@ func (a NetworkAddresses) Sorted() iter.Seq2[string, netip.Addr] {
 // In returns the address in a network, or the zero address if there is none.
 func (a NetworkAddresses) In(network string) netip.Addr {
 	for part := range strings.FieldsSeq(string(a)) {
-		if name, text, found := cutLast(part, "="); found && name == network {
+		if name, text, found := strings.CutLast(part, "="); found && name == network {
 			address, _ := netip.ParseAddr(text) // a parse error yields the zero address
 			return address
 		}

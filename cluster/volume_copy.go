@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -95,10 +94,25 @@ func (c *ReportCopy) apply(t *applier) error {
 	return t.putVolume(next)
 }
 
+// auditSize formats a number of bytes for an audit record. The audit chain hashes the text, so it must never change.
+func auditSize(bytes int64) string {
+	if bytes < 1024 {
+		return fmt.Sprintf("%d B", bytes)
+	}
+	size := float64(bytes) / 1024
+	units := []string{"KiB", "MiB", "GiB", "TiB"}
+	for size >= 1024 && len(units) > 1 {
+		size /= 1024
+		units = units[1:]
+	}
+	return fmt.Sprintf("%.1f %s", size, units[0])
+}
+
 // describe returns the message of the command's audit record.
 func (c *ReportCopy) describe(r *AuditRecord) string {
 	r.Node = c.Node
-	text := fmt.Sprintf("node %s has copied %s of %s of volume %s", c.Node, display.Size(c.Copied), display.Size(c.Size), c.DockerName)
+	text := fmt.Sprintf("node %s has copied %s of %s of volume %s",
+		c.Node, auditSize(c.Copied), auditSize(c.Size), c.DockerName)
 	switch {
 	case c.Problem != "":
 		return text + ", and is stalled: " + c.Problem

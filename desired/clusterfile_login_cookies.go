@@ -56,8 +56,8 @@ func readLoginCookies(v *value, name string, rep *report) (list LoginCookies) {
 			rep.addf(e.line, here, "must list 1 to %d services", maxLoginCookies)
 		}
 		for i, item := range e.value.items {
-			dot := strings.LastIndexByte(item.text, '.')
-			if dot < 0 || !objectName.MatchString(item.text[:dot]) || !objectName.MatchString(item.text[dot+1:]) {
+			service, deployment, _ := strings.CutLast(item.text, ".")
+			if !objectName.MatchString(service) || !objectName.MatchString(deployment) {
 				rep.addf(item.line, fmt.Sprintf("%s[%d]", here, i), "%s is not of the form SERVICE.DEPLOYMENT", quoted(item.text))
 			}
 			cookie.Services = append(cookie.Services, item.text)

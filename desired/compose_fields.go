@@ -49,25 +49,17 @@ type fieldTable struct {
 // newFieldTable builds the table. Each compilation builds its own, which avoids a global and is
 // cheap compared to parsing.
 func newFieldTable() *fieldTable {
-	t := &fieldTable{rows: map[string]*field{}, mappings: map[string]bool{}}
+	t := &fieldTable{rows: map[string]*field{}, mappings: map[string]bool{"": true}}
 	for _, section := range fieldSections() {
 		for i := range section.fields {
 			f := &section.fields[i]
 			t.rows[f.path] = f
-			if parent, last := cutLast(f.path); last != "[]" {
+			if parent, last, isNested := strings.CutLast(f.path, "."); isNested && last != "[]" {
 				t.mappings[parent] = true
 			}
 		}
 	}
 	return t
-}
-
-// cutLast splits "services.*.image" into "services.*" and "image".
-func cutLast(path string) (parent, last string) {
-	if i := strings.LastIndexByte(path, '.'); i >= 0 {
-		return path[:i], path[i+1:]
-	}
-	return "", path
 }
 
 func join(path, key string) string {

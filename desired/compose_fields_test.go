@@ -39,7 +39,7 @@ func decided(table *fieldTable, path string) error {
 	if table.rows[path] != nil {
 		return nil
 	}
-	for at, last := cutLast(path); ; at, last = cutLast(at) {
+	for at, last := splitField(path); ; at, last = splitField(at) {
 		if f := table.rows[at]; f != nil && f.verdict != honoured {
 			return nil
 		} else if f != nil && last != "[]" || at == "" {
@@ -221,4 +221,12 @@ func renderFields() string {
 	}
 	b.WriteString("\n")
 	return b.String()
+}
+
+// splitField splits "services.*.image" into "services.*" and "image".
+func splitField(path string) (parent, last string) {
+	if parent, last, isNested := strings.CutLast(path, "."); isNested {
+		return parent, last
+	}
+	return "", path
 }

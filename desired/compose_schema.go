@@ -44,11 +44,11 @@ func validate(tree *value, plain map[string]any, rep *report) {
 	if err == nil {
 		err = compiled.Validate(plain)
 	}
-	var invalid *jsonschema.ValidationError
+	invalid, isInvalid := errors.AsType[*jsonschema.ValidationError](err)
 	switch {
 	case err == nil:
 		return
-	case !errors.As(err, &invalid):
+	case !isInvalid:
 		rep.addf(0, "", "%s", err)
 		return
 	}

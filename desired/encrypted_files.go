@@ -7,6 +7,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
@@ -85,7 +86,7 @@ func UnencryptedWarning(file *sops.File) string {
 		remedy = "remove the suffix from their names with `sops edit`"
 	}
 	return sanitize(fmt.Sprintf("has values that are not encrypted (%s), because of the SOPS setting %s; %s; then change those secrets, which stay in the git history",
-		truncate(strings.Join(paths, ", "), 2*maxQuoted), setting, remedy))
+		display.Shorten(strings.Join(paths, ", "), 2*maxQuoted), setting, remedy))
 }
 
 // parsedSecret is the result of sops.Parse.

@@ -3,10 +3,12 @@ package desired
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"unicode"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
@@ -38,12 +40,7 @@ func parseEnv(data []byte, rep *report, x *expander, from envSource) map[string]
 		rep: rep, expander: x, envSource: from, values: map[string]string{},
 	}
 	before := len(*rep.problems)
-	next := p.next
-	if from.raw {
-		next = p.nextRaw
-	}
-	for next() {
-	}
+	p.parse()
 	if len(*rep.problems) > before {
 		return p.values
 	}
@@ -55,6 +52,25 @@ func parseEnv(data []byte, rep *report, x *expander, from envSource) map[string]
 		}
 	}
 	return p.values
+}
+
+// ReadEnvFile adds the variables of an env file to values, with the parser that reads the files of a deployment.
+// The format is that of env_file: "" or "raw". References are resolved with find, then with values. The error may
+// quote a part of a value.
+func ReadEnvFile(data []byte, format string, values map[string]string, find func(string) (string, bool)) error {
+	if format != "" && format != rawFormat {
+		return fmt.Errorf("unsupported env_file format %s", format)
+	}
+	p := &envParser{
+		rest: string(yamlhint.UTF8(data)), line: 1, rep: newReport(""), expander: &expander{},
+		envSource: envSource{raw: format == rawFormat, outer: find, before: values}, values: map[string]string{},
+	}
+	p.parse()
+	if problems := *p.rep.problems; len(problems) > 0 {
+		return fmt.Errorf("line %d: %s", problems[0].Line, problems[0].Message)
+	}
+	maps.Copy(values, p.values)
+	return nil
 }
 
 // envText decodes an env file. It handles UTF-8 and UTF-16 byte order marks, and classic Mac OS
@@ -86,6 +102,16 @@ type envParser struct {
 	expander *expander
 	envSource
 	values map[string]string
+}
+
+// parse parses statements up to the end of the text, or up to the first problem.
+func (p *envParser) parse() {
+	next := p.next
+	if p.raw {
+		next = p.nextRaw
+	}
+	for next() {
+	}
 }
 
 func (p *envParser) consume(n int) string {
@@ -258,7 +284,7 @@ func (p *envParser) expand(line int, key, text string) (string, bool) {
 			note = p.rep.warnf
 		}
 		note(line, "", "variable %s is not set and expands to an empty string; for a literal $ write $$, or put the value in single quotes",
-			truncate(name, maxQuoted))
+			display.Shorten(name, maxQuoted))
 	}
 	return v, true
 }

@@ -73,3 +73,27 @@ func TestEnvFileEncodings(t *testing.T) {
 		}
 	}
 }
+
+func TestReadEnvFile(t *testing.T) {
+	find := func(name string) (string, bool) { return "outer", name == "SHELL_VALUE" }
+	for _, test := range []struct {
+		name, format, text, err string
+		want                    map[string]string
+	}{
+		{name: "references", text: "A=$EARLIER\nEARLIER=2\nB=$EARLIER\nSHELL_VALUE=own\nC=$SHELL_VALUE\n",
+			want: map[string]string{"A": "1", "EARLIER": "2", "B": "2", "SHELL_VALUE": "own", "C": "outer"}},
+		{name: "raw", format: "raw", text: "\ufeffA='$EARLIER' # x\r\nSHELL_VALUE\nUNSET\n",
+			want: map[string]string{"A": "'$EARLIER' # x", "EARLIER": "1", "SHELL_VALUE": "outer"}},
+		{name: "carriage return in Compose", text: "A=1\rB=2", want: map[string]string{"A": "1\rB=2", "EARLIER": "1"}},
+		{name: "invalid", text: "A=1\nB='2\n", err: "line 2: a quoted value is not closed"},
+		{name: "unknown format", format: "json", err: "unsupported env_file format json"},
+	} {
+		values := map[string]string{"EARLIER": "1"}
+		err := ReadEnvFile([]byte(test.text), test.format, values, find)
+		if test.err != "" {
+			wantProblem(t, err, test.err)
+		} else if diff := cmp.Diff(test.want, values); diff != "" || err != nil {
+			t.Errorf("%s: error %v, values (-want +got):\n%s", test.name, err, diff)
+		}
+	}
+}

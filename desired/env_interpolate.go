@@ -3,6 +3,8 @@ package desired
 import (
 	"fmt"
 	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // lookup returns the value of a variable and reports whether it is set.
@@ -106,7 +108,7 @@ func (e *expansion) variable(name string) error {
 	v, ok := e.lookup(name)
 	if !ok && len(e.secrets.files) > 0 && !e.lenient {
 		return fmt.Errorf("variable %s is not set; add it to a file that `environment` in %s lists, with an empty value if it needs none",
-			truncate(name, maxQuoted), OverlayFile)
+			display.Shorten(name, maxQuoted), OverlayFile)
 	}
 	if !ok {
 		e.unset = append(e.unset, name)
@@ -143,7 +145,7 @@ func (e *expansion) braced(body string, depth int) error {
 		v = ""
 	case '?':
 		if !set {
-			message := fmt.Sprintf("required variable %s is missing a value", truncate(name, maxQuoted))
+			message := fmt.Sprintf("required variable %s is missing a value", display.Shorten(name, maxQuoted))
 			if word != "" {
 				message += ": " + quoted(word)
 			}

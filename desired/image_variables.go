@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // Docker Compose applies a variable to every image that uses it. ImagesFile may have less trusted
@@ -169,7 +171,7 @@ func (b *builder) noteImageVariables() {
 	for _, name := range unused[:min(len(unused), maxUnusedVariables)] {
 		b.layerReport(variables[name].file).notef(variables[name].line, "",
 			"%s is ignored: no image has it as its tag; write an image as NAME:${%[1]s} and add `x-jaco-update: {tag: manual}` to its service, or remove the line",
-			truncate(name, maxQuoted))
+			display.Shorten(name, maxQuoted))
 	}
 }
 

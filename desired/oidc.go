@@ -45,8 +45,11 @@ func (r *OIDCRule) Admits(email string, groups []string) bool {
 		return true
 	}
 	email = lowerASCII(email)
-	at := strings.LastIndexByte(email, '@')
-	return at > 0 && (slices.Contains(r.Emails, email) || slices.Contains(r.Emails, "*"+email[at:]))
+	user, domain, found := strings.CutLast(email, "@")
+	if !found || user == "" {
+		return false
+	}
+	return slices.Contains(r.Emails, email) || slices.Contains(r.Emails, "*@"+domain)
 }
 
 // String describes the admitted users.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired/limit"
 	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
@@ -205,22 +205,10 @@ func sanitize(s string) string {
 			return '\uFFFD'
 		}
 		return r
-	}, truncate(s, maxMessage))
-}
-
-// truncate shortens s to at most the given number of bytes, at a rune boundary. It appends an
-// ellipsis to a string that it shortened.
-func truncate(s string, most int) string {
-	if len(s) <= most {
-		return s
-	}
-	for most > 0 && !utf8.RuneStart(s[most]) {
-		most--
-	}
-	return s[:most] + "…"
+	}, display.Shorten(s, maxMessage))
 }
 
 // quoted truncates and quotes a user's value for use in a message.
 func quoted(s string) string {
-	return fmt.Sprintf("%q", truncate(s, maxQuoted))
+	return fmt.Sprintf("%q", display.Shorten(s, maxQuoted))
 }

@@ -22,12 +22,11 @@ func (b *builder) checkRouteAuth(d *Deployment, r *overlayRoute, rep *report) {
 // has the form SERVICE.DEPLOYMENT, and refers to that deployment in the same environment.
 func (b *builder) resolveAuthService(d *Deployment, r *overlayRoute, rep *report) {
 	f, at := r.Auth.Forward, place{line: r.lines["auth"], name: join(r.name, "auth.forward.service")}
-	dot := strings.LastIndexByte(f.Service, '.')
-	if d.Service(f.Service) != nil || dot < 0 {
+	service, deployment, isQualified := strings.CutLast(f.Service, ".")
+	if d.Service(f.Service) != nil || !isQualified {
 		checkReachable(d, f.Service, at, rep)
 		return
 	}
-	service, deployment := f.Service[:dot], f.Service[dot+1:]
 	if !objectName.MatchString(service) || !deploymentName.MatchString(deployment) {
 		rep.addf(at.line, at.name, "%s is neither a service of the compose file nor of the form SERVICE.DEPLOYMENT", quoted(f.Service))
 		return

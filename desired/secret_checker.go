@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired/limit"
 	"github.com/jaco-sh/jaco/desired/secretguess"
 )
@@ -65,11 +66,11 @@ func (s *secretChecker) checkHiddenSecret(service, name string, hasValue bool, e
 	const advice = "an env_file does not supply values for ${VAR}; also list the file under `environment` in " + OverlayFile + ", or remove this entry"
 	steps := []string{"services", service, "environment", name}
 	if _, found := slices.BinarySearch(encrypted, name); found && !hasValue {
-		s.report.warnf(steps, "removes the secret %s of the encrypted env_file, because %s", truncate(name, maxQuoted), advice)
+		s.report.warnf(steps, "removes the secret %s of the encrypted env_file, because %s", display.Shorten(name, maxQuoted), advice)
 	}
 	for _, variable := range s.unset[locate(s.tree, steps).line] {
 		if _, found := slices.BinarySearch(encrypted, variable); found && !s.legacy {
-			s.report.failf(steps, "the secret %s would be empty, because %s", truncate(variable, maxQuoted), advice)
+			s.report.failf(steps, "the secret %s would be empty, because %s", display.Shorten(variable, maxQuoted), advice)
 		}
 	}
 }

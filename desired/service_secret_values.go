@@ -3,6 +3,8 @@ package desired
 import (
 	"fmt"
 	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // Encrypted variables may be used only in a service's environment, commands, healthcheck and labels, and as the source
@@ -12,7 +14,7 @@ import (
 func (x *expander) misplacedSecret(value string) string {
 	name := "NAME"
 	if text, _ := x.secretText(value, 0); len(text.variables()) > 0 {
-		name = truncate(text.variables()[0], maxQuoted)
+		name = display.Shorten(text.variables()[0], maxQuoted)
 	}
 	return name + " is encrypted, but this field must be readable in git; move the variable to a plain file if it is not secret"
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
@@ -72,7 +73,7 @@ func (c *compilation) readPlainVariables(name string) error {
 	}
 	for _, variable := range slices.Sorted(maps.Keys(values)) {
 		if source, encrypted := c.expander.secrets.sources[variable]; encrypted {
-			c.fileReport(name).addf(0, "", "%s is also in %s; remove it from one of the two files", truncate(variable, maxQuoted), c.expander.secrets.files[source.file].Path)
+			c.fileReport(name).addf(0, "", "%s is also in %s; remove it from one of the two files", display.Shorten(variable, maxQuoted), c.expander.secrets.files[source.file].Path)
 		}
 		c.variables[variable], c.variableOrigins[variable] = values[variable], path.Clean(name)
 	}
@@ -88,7 +89,7 @@ func (c *compilation) readEncryptedVariables(named *value, rep *report) {
 	c.expander.secrets.addFile(file, parsed.Ciphertexts())
 	for _, name := range parsed.Keys() {
 		if strings.HasPrefix(name, composePrefix) {
-			c.fileReport(named.text).addf(0, "", "%s cannot be encrypted, because it selects what is deployed; move it to a plain file", truncate(name, maxQuoted))
+			c.fileReport(named.text).addf(0, "", "%s cannot be encrypted, because it selects what is deployed; move it to a plain file", display.Shorten(name, maxQuoted))
 		}
 		c.variables[name] = c.expander.secrets.placeholder(secretEntry{variable: name})
 	}
@@ -104,7 +105,7 @@ func (c *compilation) noteVariables() {
 		case name == envFilesVariable:
 			c.fileReport(file).warnf(0, "", "%s is ignored; list its files under `environment` in %s", name, OverlayFile)
 		case strings.HasPrefix(name, composePrefix):
-			c.fileReport(file).notef(0, "", "%s is ignored as a setting: it configures only the docker compose command", truncate(name, maxQuoted))
+			c.fileReport(file).notef(0, "", "%s is ignored as a setting: it configures only the docker compose command", display.Shorten(name, maxQuoted))
 		case !hasPlaceholder(value) && LooksSecret(name, value):
 			secrets[file] = append(secrets[file], name)
 		}
@@ -133,7 +134,7 @@ func (c *compilation) noteEnvFile(file string, values map[string]string) {
 func (c *compilation) warnOfPlaintext(file string, names []string, section string) {
 	c.fileReport(file).warnf(0, "",
 		"may hold secrets in plaintext (%s); move them to an encrypted file (docs/deploy/secrets.md#%s)",
-		truncate(strings.Join(names, ", "), 2*maxQuoted), section)
+		display.Shorten(strings.Join(names, ", "), 2*maxQuoted), section)
 }
 
 // warnOfProjectName warns if the files use ${COMPOSE_PROJECT_NAME}, and Docker Compose would give it another value.
@@ -156,7 +157,7 @@ func (c *checker) reportUnset(v *value, path, name, template string, unset []str
 	isMount := strings.HasPrefix(path, "services.*.volumes.") || strings.HasPrefix(path, "volumes.*.")
 	for _, variable := range unset {
 		c.unset[v.line] = append(c.unset[v.line], variable)
-		shown := truncate(variable, maxQuoted)
+		shown := display.Shorten(variable, maxQuoted)
 		leads := strings.HasPrefix(template, "$"+variable+"/") || strings.HasPrefix(template, "${"+variable+"}/")
 		switch {
 		case isMount && leads && !strings.HasSuffix(path, ".target") && !c.legacy:

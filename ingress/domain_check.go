@@ -88,8 +88,8 @@ func (s *Server) checkDomain(ctx context.Context, name string) DomainMismatch {
 	defer cancel()
 	t := s.table.Load()
 	found, err := s.options.Resolver.LookupNetIP(ctx, "ip", name)
-	var failed *net.DNSError
-	if errors.As(err, &failed) && failed.IsNotFound || err == nil && len(found) == 0 {
+	failed, isDNSError := errors.AsType[*net.DNSError](err)
+	if isDNSError && failed.IsNotFound || err == nil && len(found) == 0 {
 		return DomainMismatch{Kind: MismatchNoAddress, Ingress: addressList(t.addresses)}
 	}
 	if err != nil {

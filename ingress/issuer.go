@@ -157,8 +157,8 @@ func withGracePeriod(ctx, other context.Context) (longer context.Context, end fu
 // isRejection reports whether err means that the CA rejected the order itself, as opposed to a
 // network error, a server error or a rate limit.
 func isRejection(err error) bool {
-	var problem acme.Problem
-	return errors.As(err, &problem) && problem.Status < http.StatusInternalServerError && problem.Status != http.StatusTooManyRequests &&
+	problem, ok := errors.AsType[acme.Problem](err)
+	return ok && problem.Status < http.StatusInternalServerError && problem.Status != http.StatusTooManyRequests &&
 		problem.Type != acme.ProblemTypeRateLimited && problem.Type != acme.ProblemTypeServerInternal
 }
 

@@ -82,8 +82,8 @@ func (o Order) fail(at time.Time, staging bool, err error) Order {
 	steps := backoffSteps(staging)
 	o.Next = at.Add(steps[min(o.Failures, len(steps))-1])
 	o.Reason = reasonOf(err)
-	var problem acme.Problem
-	if !errors.As(err, &problem) {
+	problem, ok := errors.AsType[acme.Problem](err)
+	if !ok {
 		return o
 	}
 	if problem.Status == http.StatusTooManyRequests || problem.Type == acme.ProblemTypeRateLimited {
@@ -113,8 +113,7 @@ func (o Order) hold(at time.Time, name string, mismatch DomainMismatch) Order {
 // limited length.
 func reasonOf(err error) string {
 	text := err.Error()
-	var problem acme.Problem
-	if errors.As(err, &problem) && problem.Detail != "" {
+	if problem, ok := errors.AsType[acme.Problem](err); ok && problem.Detail != "" {
 		text = problem.Detail
 		for _, sub := range problem.Subproblems {
 			text += "; " + sub.Detail

@@ -40,8 +40,8 @@ func (i *issuer) issueReplacing(ctx context.Context, ca certmagic.Issuer, reques
 // mayRefuseReplaces reports whether err is a response from the CA that the replaces field may have
 // caused. That excludes failed validations and rate limits.
 func mayRefuseReplaces(err error) bool {
-	var problem acme.Problem
-	return errors.As(err, &problem) && problem.Resource == nil &&
+	problem, ok := errors.AsType[acme.Problem](err)
+	return ok && problem.Resource == nil &&
 		problem.Status != http.StatusTooManyRequests && problem.Type != acme.ProblemTypeRateLimited
 }
 

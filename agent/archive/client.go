@@ -237,12 +237,11 @@ func receive(r io.Reader) (answer, error) {
 // outcome selects the error to return. In order of preference, that is the cause of a cancellation,
 // the error that the worker reported, or the worker's exit status with its stderr.
 func outcome(cause, err, ended error, crash *tailWriter) error {
-	var told *failure
-	switch {
+	switch reported, isReported := errors.AsType[*failure](err); {
 	case cause != nil:
 		return cause
-	case errors.As(err, &told):
-		return told
+	case isReported:
+		return reported
 	case err != nil || ended != nil:
 		return fmt.Errorf("%w\n%s", errors.Join(err, ended), crash.data)
 	}

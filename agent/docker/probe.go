@@ -182,8 +182,7 @@ func readResponse(stream io.Reader) (*probeResponse, error) {
 // probeError describes why a check got no response. It drops the text of net/http's errors, which quotes the container's output.
 func probeError(ctx context.Context, check *desired.NodeCheck, err error) error {
 	exhaustions := []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EADDRNOTAVAIL}
-	var errno syscall.Errno
-	switch isSystemError := errors.As(err, &errno); {
+	switch errno, isSystemError := errors.AsType[syscall.Errno](err); {
 	case errors.Is(err, engine.ErrNotProbed):
 	case slices.Contains(exhaustions, errno):
 		err = fmt.Errorf("%w: %w", engine.ErrNotProbed, errno)

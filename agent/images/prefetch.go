@@ -32,7 +32,7 @@ func (m *Manager) Prefetch(ctx, run context.Context, key Key, report func(error)
 			return
 		}
 		delay := m.puller.cfg.BackoffMax
-		if later := (*retry.AfterError)(nil); errors.As(err, &later) {
+		if later, ok := errors.AsType[*retry.AfterError](err); ok {
 			delay = time.Until(later.At)
 		} else if errors.Is(err, engine.ErrUnavailable) {
 			delay = m.puller.cfg.BackoffMin

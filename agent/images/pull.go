@@ -129,13 +129,13 @@ func (p *puller) imageJob(run context.Context, key Key) *imageJob {
 	p.wg.Go(func() {
 		defer close(j.done)
 		j.image, j.err = p.fetch(run, key)
-		var final *retry.FinalError
-		if unknown := (*unknownImageError)(nil); j.tries >= maxPulls && errors.As(j.err, &unknown) {
+		if _, isUnknown := errors.AsType[*unknownImageError](j.err); isUnknown && j.tries >= maxPulls {
 			j.err = &retry.FinalError{Err: j.err}
 		}
+		_, isFinal := errors.AsType[*retry.FinalError](j.err)
 		// An unreachable engine gets no backoff, so that the pull is retried as soon as the engine
 		// is back.
-		if j.err != nil && !errors.As(j.err, &final) && !errors.Is(j.err, engine.ErrUnavailable) {
+		if j.err != nil && !isFinal && !errors.Is(j.err, engine.ErrUnavailable) {
 			j.retryAt = time.Now().Add(wait.Backoff{Min: p.cfg.BackoffMin, Max: p.cfg.BackoffMax}.Delay(j.tries - 1))
 			j.err = &retry.AfterError{At: j.retryAt, Err: j.err}
 		}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/jaco-sh/jaco/cluster/wait"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
@@ -73,7 +74,7 @@ func Pull(ctx context.Context, directory string, of Of, open func(context.Contex
 	defer func() { _ = root.Close() }() // closing a directory cannot lose data
 	watched, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timeout := pullTimeout << min(memory.stalls, maxDoublings)
+	timeout := wait.Backoff{Min: pullTimeout, Max: maxPullTimeout}.Delay(memory.stalls)
 	dog := newWatchdog(timeout+firstResponseDelay, cancel)
 	explain := func(err error) error {
 		switch cause := context.Cause(watched); {

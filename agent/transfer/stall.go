@@ -15,9 +15,9 @@ var ErrStalled = errors.New("the other node stopped responding")
 
 const (
 	// pullTimeout is how long a pass waits for the source node. It doubles after each stalled pass,
-	// at most maxDoublings times, so that a slow source eventually succeeds.
-	pullTimeout  = 2 * time.Minute
-	maxDoublings = 5
+	// up to maxPullTimeout, so that a slow source eventually succeeds.
+	pullTimeout    = 2 * time.Minute
+	maxPullTimeout = 64 * time.Minute
 	// firstResponseDelay is added to the wait for the first response: the source first flushes
 	// its disk, or waits up to five minutes for the volume's writers to stop.
 	firstResponseDelay = 5 * time.Minute

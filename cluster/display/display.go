@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize"
 )
 
 // Ellipsis marks the place where Shorten cut a text.
@@ -23,28 +25,12 @@ func Shorten(text string, n int) string {
 	return Cut(text, n) + Ellipsis
 }
 
-var units = [...]string{"B", "KiB", "MiB", "GiB", "TiB"}
-
-// Scale converts a number of bytes to the largest binary unit in which it is at least 1.
-func Scale(bytes float64) (size float64, unit string) {
-	i := 0
-	for ; bytes >= 1024 && i < len(units)-1; i++ {
-		bytes /= 1024
-	}
-	return bytes, units[i]
-}
-
-// Size formats a number of bytes, such as "1.5 MiB".
-func Size(bytes int64) string {
-	if bytes < 1024 {
-		return fmt.Sprintf("%d B", bytes)
-	}
-	size, unit := Scale(float64(bytes))
-	return fmt.Sprintf("%.1f %s", size, unit)
-}
+// Size formats a number of bytes, such as "1.5 MiB" or "38 MiB".
+func Size(bytes int64) string { return humanize.IBytes(uint64(max(bytes, 0))) }
 
 // ExactSize formats a number of bytes in the largest unit that divides it, such as "1536 MiB".
 func ExactSize(bytes int64) string {
+	units := [...]string{"B", "KiB", "MiB", "GiB", "TiB"}
 	i := 0
 	for ; bytes != 0 && bytes%1024 == 0 && i < len(units)-1; i++ {
 		bytes /= 1024
@@ -59,11 +45,7 @@ func VolumeSize(bytes int64) string {
 	if bytes < 1<<20 {
 		return "< 1 MiB"
 	}
-	size, unit := Scale(float64(bytes))
-	if size < 9.95 {
-		return fmt.Sprintf("~%.1f %s", size, unit)
-	}
-	return fmt.Sprintf("~%.0f %s", size, unit)
+	return "~" + Size(bytes)
 }
 
 // Duration formats a duration as a whole number of seconds, minutes, hours or days.

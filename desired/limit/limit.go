@@ -7,7 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // warnPercent is the share of a limit from which Check adds a warning.
@@ -39,22 +40,14 @@ type Warning struct {
 func (w Warning) String() string {
 	used, most := strconv.FormatInt(w.Used, 10), strconv.FormatInt(w.Limit.Max, 10)
 	if w.Limit.Bytes {
-		used, most = sizeText(w.Used), sizeText(w.Limit.Max)
+		used = display.Size(w.Used)
+		most = display.Size(w.Limit.Max)
 	}
 	return fmt.Sprintf("%s is at %d%% of the limit on %s: %s of %s\n%s See docs/reference/limits.md.",
 		w.Subject, w.percent(), w.Limit.Of, used, most, w.Limit.Remedy)
 }
 
 func (w Warning) percent() int64 { return 100 * w.Used / max(w.Limit.Max, 1) }
-
-// sizeText formats a size in KiB or MiB, with at most one decimal.
-func sizeText(bytes int64) string {
-	size, unit := float64(bytes)/(1<<10), " KiB"
-	if bytes >= 1<<20 {
-		size, unit = size/(1<<10), " MiB"
-	}
-	return strings.TrimSuffix(strconv.FormatFloat(size, 'f', 1, 64), ".0") + unit
-}
 
 // Warnings collects warnings. The zero value is an empty list.
 type Warnings []Warning

@@ -14,7 +14,7 @@ func TestMessages(t *testing.T) {
 	ws.Check(Limit{Of: "file size", Max: 1 << 20, Bytes: true, Remedy: "Shrink it."}, "a.txt", 1_000_000)
 	ws.Check(services, "deployment shop", 800)
 	want := []string{
-		"a.txt is at 95% of the limit on file size: 976.6 KiB of 1 MiB\nShrink it. See docs/reference/limits.md.",
+		"a.txt is at 95% of the limit on file size: 977 KiB of 1.0 MiB\nShrink it. See docs/reference/limits.md.",
 		"deployment shop is at 80% of the limit on services: 800 of 1000\nSplit it. See docs/reference/limits.md.",
 	}
 	if got := ws.Messages(); !slices.Equal(got, want) {

@@ -106,9 +106,8 @@ func (f firewalldBus) call(ctx context.Context, method string, result any, args 
 	}
 	defer func() { _ = conn.Close() }()
 	call := conn.Object(firewalldName, firewalldPath).CallWithContext(ctx, firewalldZones+"."+method, dbus.FlagNoAutoStart, args...)
-	var refused dbus.Error
-	switch {
-	case errors.As(call.Err, &refused) && slices.Contains([]string{busName + ".Error.ServiceUnknown", busName + ".Error.NameHasNoOwner"}, refused.Name):
+	switch refused, isRefused := errors.AsType[dbus.Error](call.Err); {
+	case isRefused && slices.Contains([]string{busName + ".Error.ServiceUnknown", busName + ".Error.NameHasNoOwner"}, refused.Name):
 		return errNoZones
 	case call.Err == nil && result != nil:
 		call.Err = call.Store(result)

@@ -235,8 +235,8 @@ func (f *forwarder) exchangeOnce(ctx context.Context, protocol string, m *dns.Ms
 }
 
 func isTimeout(err error) bool {
-	var timeout net.Error
-	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &timeout) && timeout.Timeout()
+	network, ok := errors.AsType[net.Error](err)
+	return errors.Is(err, context.DeadlineExceeded) || ok && network.Timeout()
 }
 
 // exchangeSockets implements exchange with real sockets. It uses a new socket for each query, so

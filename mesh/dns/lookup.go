@@ -131,11 +131,11 @@ func (c *client) serviceInAnyDeployment(name string) found {
 
 // qualified looks up "<service>.<deployment>". Deployment names contain no dots.
 func (c *client) qualified(name string) found {
-	i := strings.LastIndexByte(name, '.')
-	if i < 0 {
+	service, deployment, ok := strings.CutLast(name, ".")
+	if !ok {
 		return found{}
 	}
-	return c.serviceOf(name[i+1:], name[:i])
+	return c.serviceOf(deployment, service)
 }
 
 // serviceOf looks up a service of a named deployment. If that deployment also runs in the client's environment, only its
@@ -263,6 +263,6 @@ func (c *client) mayBecomeKnown(name string) bool {
 		name = rest
 	}
 	name = strings.TrimPrefix(name, tasksPrefix)
-	i := strings.LastIndexByte(name, '.')
-	return i < 0 || c.networks[0].deployments[name[i+1:]]
+	_, deployment, isQualified := strings.CutLast(name, ".")
+	return !isQualified || c.networks[0].deployments[deployment]
 }

@@ -86,8 +86,7 @@ func desiredState(c *Config, kind string, mtu int) (network, tunnel) {
 func readNetwork(h *netlink.Handle, name string) (network, error) {
 	n := network{name: name}
 	link, err := h.LinkByName(name)
-	var absent netlink.LinkNotFoundError
-	if err != nil && !errors.As(err, &absent) {
+	if _, isAbsent := errors.AsType[netlink.LinkNotFoundError](err); err != nil && !isAbsent {
 		return n, fmt.Errorf("read interface %s: %w", name, err)
 	}
 	if err == nil {

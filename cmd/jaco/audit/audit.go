@@ -2,12 +2,14 @@
 package audit
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"regexp"
 	"strconv"
 	"time"
 
+	"github.com/natefinch/atomic"
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -193,7 +195,14 @@ func newAuditExport(global *cli.Flags) *cobra.Command {
 				return cli.Usagef("--output is required")
 			}
 			return cli.WithClient(global, func(client *rpc.Client) error {
-				return cli.WriteFileAtomically(file, func(w io.Writer) error { return client.Export(cmd.Context(), w) })
+				var bundle bytes.Buffer
+				if err := client.Export(cmd.Context(), &bundle); err != nil {
+					return err
+				}
+				if err := atomic.WriteFile(file, &bundle); err != nil {
+					return fmt.Errorf("write %s: %w", file, err)
+				}
+				return nil
 			})
 		},
 	}

@@ -1,9 +1,9 @@
 package stackimport
 
 import (
-	"bufio"
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -17,24 +17,22 @@ import (
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
+
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // configureLoader sets up compose-go as Docker Compose does. Its warnings are dropped, because the plan repeats them.
 var configureLoader = sync.OnceFunc(func() {
 	logrus.SetOutput(io.Discard)
-	dotenv.RegisterFormat("raw", func(r io.Reader, _ string, values map[string]string, lookup func(string) (string, bool)) error {
-		lines := bufio.NewScanner(r)
-		for lines.Scan() {
-			name, value, isSet := strings.Cut(strings.TrimLeft(lines.Text(), " \t"), "=")
-			if !isSet {
-				value, isSet = lookup(name)
+	for name, format := range map[string]string{dotenv.DotEnv: "", "raw": "raw"} {
+		dotenv.RegisterFormat(name, func(r io.Reader, file string, values map[string]string, find func(string) (string, bool)) error {
+			data, err := io.ReadAll(r)
+			if err != nil {
+				return err
 			}
-			if isSet && name != "" && name[0] != '#' {
-				values[name] = value
-			}
-		}
-		return lines.Err()
-	})
+			return errEnvFile(file, desired.ReadEnvFile(data, format, values, find))
+		})
+	}
 })
 
 // load reads the stack as Docker Compose would.
@@ -59,7 +57,7 @@ func (s *stack) load(ctx context.Context, getenv func(string) (string, bool)) {
 }
 
 // readFiles reads the compose files and the values of their variables.
-func (s *stack) readFiles(getenv func(string) (string, bool)) (err error) {
+func (s *stack) readFiles(getenv func(string) (string, bool)) error {
 	if s.swarm != nil {
 		s.dir, s.files, s.variables = string(filepath.Separator), []string{swarmFile}, maps.Clone(s.swarm.variables)
 		s.sources = newSources(s.variables)
@@ -70,8 +68,11 @@ func (s *stack) readFiles(getenv func(string) (string, bool)) (err error) {
 	}
 	shell := map[string]string{"PWD": s.dir}
 	shell["HOME"], _ = getenv("HOME")
-	if s.variables, err = dotenv.GetEnvFromFile(shell, s.envFiles); err != nil {
-		return errEnvFile(err)
+	s.variables = map[string]string{}
+	for _, file := range s.envFiles {
+		if err := addEnvFile(s.variables, file, "", types.Mapping(shell).Resolve); err != nil {
+			return err
+		}
 	}
 	if list := s.variables[consts.ComposeFilePath]; list != "" && s.findsFiles {
 		s.files = s.absolute(list, cmp.Or(s.variables[consts.ComposePathSeparator], ":"))
@@ -148,27 +149,29 @@ func (s *stack) isAbsolute(service, target string) bool {
 
 // readEnvFile returns the variables of one env file.
 func readEnvFile(name, format string, lookup func(string) (string, bool)) (map[string]string, error) {
-	file, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
 	values := map[string]string{}
-	if err := dotenv.ParseWithFormat(file, name, values, lookup, format); err != nil {
-		return nil, errEnvFile(err)
+	if err := addEnvFile(values, name, format, lookup); err != nil {
+		return nil, err
 	}
 	return values, nil
 }
 
-// envFileError is the error of compose-go's parser without the text of the line, which may be a secret.
-type envFileError string
+// addEnvFile adds the variables of an env file to values.
+func addEnvFile(values map[string]string, name, format string, lookup func(string) (string, bool)) error {
+	data, err := os.ReadFile(name)
+	if err != nil {
+		return err
+	}
+	return errEnvFile(name, desired.ReadEnvFile(data, format, values, lookup))
+}
 
-func (e envFileError) Error() string { return string(e) }
-
-func errEnvFile(err error) error {
+// errEnvFile returns the parser's error without any quoted text, which may be part of a secret. It returns nil for nil.
+func errEnvFile(name string, err error) error {
+	if err == nil {
+		return nil
+	}
 	text, _, _ := strings.Cut(err.Error(), `"`)
-	text, _, _ = strings.Cut(text, "'")
-	return envFileError(strings.TrimSpace(text))
+	return fmt.Errorf("read %s: %s", name, strings.TrimSpace(text))
 }
 
 // withoutValues removes the values of secret variables from a message.

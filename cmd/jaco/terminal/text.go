@@ -2,6 +2,7 @@ package terminal
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -23,12 +24,7 @@ func Sanitize(s string) string {
 }
 
 // ShortID abbreviates a commit hash or container ID to 12 digits.
-func ShortID(id string) string {
-	if len(id) > 12 {
-		return id[:12]
-	}
-	return id
-}
+func ShortID(id string) string { return fmt.Sprintf("%.12s", id) }
 
 // RevisionText returns a commit hash. Except in wide output, the hash is abbreviated.
 func RevisionText(id string, wide bool) string {

@@ -72,25 +72,19 @@ func stateLabel(state string) string {
 }
 
 // short abbreviates a commit hash or container ID.
-func short(id string) string {
-	const digits = 12
-	return id[:min(len(id), digits)]
-}
+func short(id string) string { return fmt.Sprintf("%.12s", id) }
 
 // size formats a byte count, given as an int64 or *int64, in binary units.
 func size(bytes any) string {
-	var n float64
 	switch v := bytes.(type) {
 	case int64:
-		n = float64(v)
+		return display.Size(v)
 	case *int64:
-		if v == nil {
-			return "–"
+		if v != nil {
+			return display.Size(*v)
 		}
-		n = float64(*v)
 	}
-	size, unit := display.Scale(n)
-	return fmt.Sprintf("%.4g %s", size, unit)
+	return "–"
 }
 
 // volumeSize formats a volume's recorded size, or returns a dash if it has not been measured.
