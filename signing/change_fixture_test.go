@@ -39,7 +39,7 @@ const (
 // trust.yaml.
 func newBranch(t *testing.T, extra ...string) *branch {
 	t.Helper()
-	b := &branch{testRepo: newTestRepo(t), t: t, extra: extra, rules: RulesRelease5}
+	b := &branch{testRepo: newTestRepo(t), t: t, extra: extra, rules: RulesNewest}
 	b.tip = b.commit("", "Anchor", edits{trustFile: b.policy(1)})
 	b.at = Position{Commit: b.tip, Anchor: true}
 	b.add("alice", edits{shopFile: "1", blogFile: "1", vaultFile: "1"}, "Deploy-Target: main")
@@ -72,7 +72,7 @@ func (b *branch) approve(by, scope string, commit Hash, paragraphs ...string) {
 }
 
 func changeOptions(tags []Hash) Options {
-	return Options{Now: testNow, MaxStep: 8, Tags: tags, Rules: RulesRelease5, Sections: desired.ClusterSections}
+	return Options{Now: testNow, MaxStep: 8, Tags: tags, Rules: RulesNewest, Sections: desired.ClusterSections}
 }
 
 // sync verifies the tip as the leader does. It checks that a follower reaches the same position from

@@ -110,7 +110,7 @@ func TestAuthorsTagAdmitsUnsignedMerge(t *testing.T) {
 }
 
 func TestFirstCommitApprovesAnchorOnlyWithItsOwnChange(t *testing.T) {
-	b := &branch{testRepo: newTestRepo(t), t: t, rules: RulesRelease5}
+	b := &branch{testRepo: newTestRepo(t), t: t, rules: RulesNewest}
 	b.tip = b.commit("", "Anchor", edits{trustFile: b.policy(1), shopFile: "no login"})
 	b.at = Position{Commit: b.tip, Anchor: true}
 	b.add("alice", edits{shopFile: "login"})

@@ -467,6 +467,7 @@ func TestPendingChangeSurvivesUpgrade(t *testing.T) {
 }
 
 func TestNewFieldNeedsNewRules(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := started(t)
 	v := r.verify(from, r.commit("alice", "Policy", edits{trustFile: r.trustText(2, waitLine)}, from.Commit))
 	if v.Refusal == nil || !strings.Contains(v.Refusal.Detail, "finish the upgrade") {

@@ -5,6 +5,7 @@ import "testing"
 // TestClusterFileSwitch checks that a staging signer cannot choose the file that production reads,
 // even if both files have the same content.
 func TestClusterFileSwitch(t *testing.T) {
+	useRules(t, RulesSections)
 	const first, second, own = "sync: {a: 1}", "sync: {a: 2}", "clusters/prod.yaml"
 	start := func(t *testing.T) (*environmentFleet, *environmentCluster) {
 		f := newEnvironmentFleet(t)
@@ -21,7 +22,7 @@ func TestClusterFileSwitch(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		review, err := trust.ReviewAt(f, Hash{}, f.tree(f.files[f.tip]), prod.at, Options{Now: testNow})
+		review, err := trust.ReviewAt(f, Hash{}, f.tree(f.files[f.tip]), prod.at, f.optionsWith())
 		if err != nil || len(review.Units) != 1 {
 			t.Fatalf("review %+v, error %v", review, err)
 		}

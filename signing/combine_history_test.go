@@ -41,7 +41,6 @@ func TestTagDoesNotCombineMergedCommitsBelowItsFork(t *testing.T) {
 
 func TestFutureDatedTagsDisplaceNoReview(t *testing.T) {
 	b := newCombining(t)
-	b.rules = RulesRelease6
 	base, now := b.tip, b.clock
 	junk := b.commit("alice", "Junk", edits{shopFile: lines("junk")}, base)
 	b.clock = testNow.AddDate(1, 0, 0).Unix()

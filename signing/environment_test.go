@@ -72,7 +72,7 @@ func (f *environmentFleet) approve(by, scope string) {
 
 func (c *environmentCluster) follow(tip Hash, tags []Hash) {
 	c.repo.tb.Helper()
-	opts := Options{Now: testNow, Tags: tags, Rules: RulesSections, Sections: desired.ClusterSections, ClusterID: testClusterID}
+	opts := Options{Now: testNow, Tags: tags, Rules: c.repo.version, Sections: desired.ClusterSections, ClusterID: testClusterID}
 	v, err := Verify(c.stored.Over(c.repo), c.at, tip, opts)
 	if err != nil {
 		c.repo.tb.Fatal(err)
@@ -180,6 +180,7 @@ func TestEnvironmentNames(t *testing.T) {
 }
 
 func TestEnvironmentExtension(t *testing.T) {
+	useRules(t, RulesSections)
 	f := newEnvironmentFleet(t)
 	c := f.cluster()
 	f.push("bob", "Plain", edits{"shop/compose.yaml": "1", "blog/compose.yaml": "1", "blog--staging/compose.yaml": "1", "cluster.yaml": "{}"})
@@ -233,6 +234,7 @@ func TestEnvironmentFromOrdinaryFolder(t *testing.T) {
 }
 
 func TestEnvironmentTarget(t *testing.T) {
+	useRules(t, RulesSections)
 	f := newEnvironmentFleet(t, "require_target: true")
 	prod, staging := f.cluster("prod"), f.cluster("staging")
 	f.startShop()
@@ -257,7 +259,7 @@ func TestEnvironmentReapproval(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		list, err := trust.Reapprovals(c.stored.Over(f), c.at, Options{Now: testNow, Rules: RulesSections, Sections: desired.ClusterSections})
+		list, err := trust.Reapprovals(c.stored.Over(f), c.at, f.optionsWith())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -276,6 +278,7 @@ func TestEnvironmentReapproval(t *testing.T) {
 }
 
 func TestEnvironmentClusterFile(t *testing.T) {
+	useRules(t, RulesSections)
 	f := newEnvironmentFleet(t)
 	prod, staging := f.cluster("prod"), f.cluster("staging")
 	f.push("bob", "Shared", edits{"cluster.yaml": "sync: {a: 1}"})
@@ -309,7 +312,7 @@ func TestEnvironmentReview(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	review, err := trust.ReviewAt(computed.Over(f), before, f.tree(f.files[f.tip]), at, Options{Now: testNow})
+	review, err := trust.ReviewAt(computed.Over(f), before, f.tree(f.files[f.tip]), at, f.optionsWith())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -329,6 +332,7 @@ func TestEnvironmentReview(t *testing.T) {
 // TestEnvironmentFlip checks that removing the last other environment does not put a signature to a
 // use that its signer did not see: neither starting a deployment, nor keeping it without its files.
 func TestEnvironmentFlip(t *testing.T) {
+	useRules(t, RulesSections)
 	f := newEnvironmentFleet(t)
 	c := f.cluster("prod")
 	f.startShop()

@@ -361,7 +361,7 @@ func TestPendingCommandWorks(t *testing.T) {
 	if after := g.shell(waiting.Pending[0].Command); after != tip {
 		t.Errorf("the branch moved to %s", after)
 	}
-	v, err := Verify(g, waiting.Position, tip, Options{Now: testNow, Tags: g.tags()})
+	v, err := Verify(g, waiting.Position, tip, r.optionsWith(g.tags()...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -372,6 +372,7 @@ func TestPendingCommandWorks(t *testing.T) {
 
 // TestTrustCommandWorks runs Pending.Command for a trust change with the real git.
 func TestTrustCommandWorks(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := rooted(t)
 	tip := r.commit("alice", "Policy", edits{"trust.yaml": r.rootText(2, 2, "alice", "bob", "carol")}, from.Commit)
 	waiting := r.verify(from, tip)
@@ -380,7 +381,7 @@ func TestTrustCommandWorks(t *testing.T) {
 	}
 	g := newGitClone(t, r, tip)
 	g.shell(waiting.Pending[0].Command)
-	v, err := Verify(g, waiting.Position, tip, Options{Now: testNow, Tags: g.tags()})
+	v, err := Verify(g, waiting.Position, tip, r.optionsWith(g.tags()...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -401,7 +402,7 @@ func TestReanchorCommandWorks(t *testing.T) {
 	line := regexp.MustCompile(`git fetch origin && git tag .*`).FindString(refused.Refusal.Advice)
 	g := newGitClone(t, r, tip)
 	g.shell(line)
-	one, err := Verify(g, from, tip, Options{Now: testNow, Tags: g.tags()})
+	one, err := Verify(g, from, tip, r.optionsWith(g.tags()...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -410,11 +411,13 @@ func TestReanchorCommandWorks(t *testing.T) {
 	}
 	id := r.tag("alice", "approve/reanchor/yes", tip, "Reanchor: "+from.Commit.String())
 	g.move(tip)
-	v, err := Verify(g, from, tip, Options{Now: testNow, Tags: append(g.tags(), id)})
+	v, err := Verify(g, from, tip, r.optionsWith(append(g.tags(), id)...))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v.Refusal != nil || v.Reanchored == nil || v.Position.Commit != tip || len(v.Pending) > 0 {
+	isReanchor := func(p Pending) bool { return p.Unit == ReanchorUnit }
+	isDone := v.Reanchored != nil && !slices.ContainsFunc(v.Pending, isReanchor)
+	if v.Refusal != nil || v.Position.Commit != tip || !isDone {
 		t.Errorf("after both: %+v", v)
 	}
 }

@@ -58,6 +58,7 @@ func TestGiveUps(t *testing.T) {
 // TestGiveUpsOfARange checks that only accepted commits give up copies, and that splitting the
 // range does not change the result.
 func TestGiveUpsOfARange(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := rooted(t)
 	one := r.commit("alice", "One\n\nGive-Up: n1/shop_a", edits{"README.md": "2"}, from.Commit)
 	side := r.commit("bob", "Side\n\nGive-Up: n2/shop_a", edits{"deployments/blog/x": "1"}, from.Commit)

@@ -12,7 +12,6 @@ import (
 func grantBranch(t *testing.T) *branch {
 	t.Helper()
 	b := newBranch(t)
-	b.rules = RulesRelease7
 	b.setGrant(2, "shop", "")
 	b.want("v2")
 	return b
@@ -188,7 +187,6 @@ func TestStaleBotRules(t *testing.T) {
 
 func TestGrantStillNeedsAReceipt(t *testing.T) {
 	r := newPromotionRepo(t)
-	r.rules = RulesRelease7
 	policy, _, _ := strings.Cut(r.policy(2, r.staging.caHash(), "30m"), `  - {paths: ["deployments/*/env/*/images.env"]`)
 	r.push("alice", edits{trustFile: strings.Replace(policy, "class: bot,", "class: bot, images: [shop@prod],", 1)})
 	r.sync(r.tag("bob", "approve/trust/2", r.tip, "Approve"))

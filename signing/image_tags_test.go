@@ -4,8 +4,6 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-
-	"github.com/jaco-sh/jaco/desired"
 )
 
 const (
@@ -16,6 +14,7 @@ const (
 func composeWith(image string) string { return "services:\n  web:\n    image: " + image + "\n" }
 
 func TestImageTagsBy(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	files := edits{
 		blogFile: composeWith("blog:1"), shopFile: composeWith("shop:1"),
 		"deployments/blog/stack.yaml": composeWith("blog:1"), "deployments/blog/data/compose.yaml": composeWith("blog:1"),
@@ -57,6 +56,7 @@ func TestImageTagsBy(t *testing.T) {
 }
 
 func TestImageTagsByWithVariables(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	compose := composeWith("blog:${TAG:-1}") + "    x-jaco-update: {tag: manual} \n# The tag is in images.env.\n"
 	for name, c := range map[string]struct {
 		files   edits
@@ -81,6 +81,7 @@ func TestImageTagsByWithVariables(t *testing.T) {
 // TestImageTagsKeepApprovers checks that a forge's change of a tag neither erases the people who
 // approved the file, nor hides the forge from a later change of the policy.
 func TestImageTagsKeepApprovers(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposing(t, edits{blogFile: composeWith("blog:1")}, blogTagsRule)
 	tip := p.base
 	for _, image := range []string{"blog:2", "blog:3", "blog:4"} {
@@ -115,7 +116,9 @@ func TestImageTagsKeepApprovers(t *testing.T) {
 			t.Errorf("with the key of %s compromised: %+v", name, s)
 		}
 		tags := []Hash{p.tag("alice", "approve/blog/1", change, "yes"), p.tag("carol", "approve/blog/2", change, "yes")}
-		v, err := Verify(p, at, change, Options{Now: testNow, Tags: tags, Rules: RulesSections, Sections: desired.ClusterSections})
+		options := p.optionsWith(tags...)
+		options.Rules = RulesSections
+		v, err := Verify(p, at, change, options)
 		if err != nil || trust.Judge("blog", v.Position.Units["blog"]) != (Standing{}) {
 			t.Errorf("%s: error %v, after two new approvals: %+v", name, err, v)
 		}

@@ -36,6 +36,7 @@ func newProposingIn(t *testing.T, pinned ...string) *proposing {
 }
 
 func TestProposalsPerEnvironment(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposingIn(t, "prod", "staging")
 	change := edits{blogFile: "blog 2"}
 	head := p.commit("", "Head", change, p.base)
@@ -61,6 +62,7 @@ func TestProposalsPerEnvironment(t *testing.T) {
 }
 
 func TestImageTagsPerEnvironment(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposingIn(t, "prod", "staging")
 	for _, c := range []struct {
 		change            edits
@@ -79,6 +81,7 @@ func TestImageTagsPerEnvironment(t *testing.T) {
 // TestProposalOutsideOfTheCluster checks files that the forge changes while the cluster does not
 // use them.
 func TestProposalOutsideOfTheCluster(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposingIn(t, "prod")
 	unused := p.commit("hub", "Edit", edits{"deployments/wiki/compose.yaml": "evil", clusterFile: "evil"}, p.base)
 	p.check(unused, "")

@@ -154,6 +154,7 @@ func (h *proposalHistory) grow() {
 //   - No commit is refused.
 //   - The result does not depend on how the history is split into claims.
 func TestRandomProposals(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	seeds, released := 200, 0
 	if testing.Short() {
 		seeds = 40

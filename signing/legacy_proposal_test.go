@@ -119,6 +119,7 @@ func (p *proposing) withMergetag(by string, id, tag Hash) Hash {
 }
 
 func TestProposalApprovesNothing(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for _, setting := range []string{"", "require_target: true", "merges_approve: true", "history: first-parent"} {
 		t.Run(setting, func(t *testing.T) {
 			p := newProposing(t, nil, setting)
@@ -150,6 +151,7 @@ func TestProposalApprovesNothing(t *testing.T) {
 }
 
 func TestProposalAfterAnchor(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposing(t, nil, "require_target: true")
 	p.start = Position{Commit: p.base, Anchor: true}
 	squash := p.commit("hub", "Squash", edits{blogFile: "evil"}, p.base)
@@ -158,6 +160,7 @@ func TestProposalAfterAnchor(t *testing.T) {
 }
 
 func TestProposalSurvivesReanchor(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposing(t, nil)
 	squash := p.commit("hub", "Squash", edits{blogFile: "evil", "deployments/new/compose.yaml": "evil"}, p.base)
 	unsigned := p.commit("", "Unsigned", edits{"README": "x"}, squash)
@@ -168,6 +171,7 @@ func TestProposalSurvivesReanchor(t *testing.T) {
 }
 
 func TestProposalCannotChangeTrust(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for _, setting := range []string{"", "history: first-parent"} {
 		p := newProposing(t, nil, setting)
 		for _, change := range []edits{{"trust.yaml": p.proposingText(2)}, {"keys/x.pub": p.public("x")}} {
@@ -183,6 +187,7 @@ func TestProposalCannotChangeTrust(t *testing.T) {
 }
 
 func TestProposalMergetagDoesNotApproveTrust(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposing(t, nil)
 	text := strings.Replace(p.proposingText(2), "threshold: 1, signers: [alice]", "threshold: 2, signers: [alice, bob]", 1)
 	change := p.commit("alice", "Trust", edits{"trust.yaml": text}, p.base)
@@ -196,6 +201,7 @@ func TestProposalMergetagDoesNotApproveTrust(t *testing.T) {
 }
 
 func TestLaterCommitsDoNotApproveProposal(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	const (
 		notes = "deployments/blog/notes"
 		news  = "deployments/news/compose.yaml"
@@ -261,6 +267,7 @@ func TestLaterCommitsDoNotApproveProposal(t *testing.T) {
 }
 
 func TestProposalOutlastsPolicy(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposing(t, nil)
 	squash := p.commit("hub", "Squash", edits{blogFile: "evil"}, p.base)
 	off := p.commit("alice", "No proposals", edits{"trust.yaml": p.rootText(2, 1, "alice")}, squash)
@@ -272,6 +279,7 @@ func TestProposalOutlastsPolicy(t *testing.T) {
 }
 
 func TestProposalInBlockedFolder(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposing(t, nil)
 	invalid := p.commit("hub", "Squash", edits{"deployments/News/compose.yaml": "evil"}, p.base)
 	edited := p.commit("alice", "Edit", edits{"deployments/News/compose.yaml": "evil, edited"}, invalid)
@@ -284,6 +292,7 @@ func TestProposalInBlockedFolder(t *testing.T) {
 }
 
 func TestProposalInGuardedSection(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposing(t, nil, "merges_approve: true")
 	opts := Options{Now: testNow, Rules: RulesSections, Sections: desired.ClusterSections}
 	squash := p.commit("hub", "Squash", edits{clusterFile: "sync: 1\nupgrade: evil"}, p.base)
@@ -300,6 +309,7 @@ func TestProposalInGuardedSection(t *testing.T) {
 }
 
 func TestHeadTag(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	change := edits{blogFile: "blog 2"}
 	setup := func(t *testing.T) (p *proposing, head, tag Hash) {
 		p = newProposing(t, nil)
@@ -373,6 +383,7 @@ func TestHeadTag(t *testing.T) {
 }
 
 func TestHeadTagWithBadHistory(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposing(t, nil)
 	change := edits{blogFile: "blog 2"}
 	squash := p.commit("hub", "Squash", change, p.base)

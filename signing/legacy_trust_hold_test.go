@@ -134,6 +134,7 @@ func rotationCases() []tagCase {
 
 // TestHeldTrust changes the policy with and without its thresholds.
 func TestHeldTrust(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for group, cases := range map[string][]tagCase{
 		"threshold": thresholdCases(), "no approval": noApprovalCases(), "rotation": rotationCases(),
 	} {
@@ -154,6 +155,7 @@ func TestHeldTrust(t *testing.T) {
 // TestHeldTrustEnd verifies up to the accepted commit with only the tags that counted, as another
 // node does for a claim. The result must be the same.
 func TestHeldTrustEnd(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := rooted(t)
 	for _, c := range thresholdCases() {
 		tip, tags := c.build(r, from.Commit)
@@ -167,6 +169,7 @@ func TestHeldTrustEnd(t *testing.T) {
 
 // TestTrustPending checks the description of a pending trust change.
 func TestTrustPending(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := rooted(t)
 	tip := r.commit("alice", "Policy", changeRoot(r, 2, "bob", "carol"), from.Commit)
 	v := r.verify(from, tip)
@@ -188,6 +191,7 @@ func TestTrustPending(t *testing.T) {
 // TestExpiredOpenPGPRootKey changes the policy so that its only root signer has an expired OpenPGP
 // key. The refusal must name the lockout, and must not ask for that signer's signature.
 func TestExpiredOpenPGPRootKey(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := started(t)
 	expired, err := os.ReadFile("testdata/fixtures/keys/openpgp-expired.asc")
 	if err != nil {

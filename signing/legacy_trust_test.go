@@ -13,6 +13,7 @@ import (
 // TestAnchor checks that an anchor approves nothing, and that its first descendant is verified as
 // if it had changed every path.
 func TestAnchor(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r := newTestRepo(t)
 	anchor := r.commit("", "Anchor", edits{
 		"trust.yaml": r.trustText(1), "keys/bob.pub": r.public("bob"),
@@ -46,6 +47,7 @@ cluster waits: cluster.yaml; has bob, needs 1 of alice
 // TestAnchorMerge makes the anchor's first descendant a merge. The signers of the side branch count
 // in addition to the signer of the merge.
 func TestAnchorMerge(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, anchor := anchored(t)
 	side := r.commit("bob", "Side", shop("1"), anchor)
 	tip := r.merge("carol", "Merge", edits{"deployments/blog/compose.yaml": "1"}, anchor, anchor, side)
@@ -63,6 +65,7 @@ shop: Merge by bob in Side, new
 // TestAnchorSide checks that the signer of a side branch commit after the anchor vouches only for
 // that commit's changes.
 func TestAnchorSide(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r := newTestRepo(t)
 	anchor := r.commit("", "Anchor", edits{
 		"trust.yaml": r.trustText(1), "keys/bob.pub": r.public("bob"), "deployments/shop/compose.yaml": "1",
@@ -76,6 +79,7 @@ func TestAnchorSide(t *testing.T) {
 
 // TestAnchorErrors covers commits without a valid policy.
 func TestAnchorErrors(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r := newTestRepo(t)
 	if _, _, err := Anchor(r, Hash{1}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("unknown commit: %v", err)
@@ -229,6 +233,7 @@ cluster waits: cluster.yaml; has alice, needs 1 of ci
 // TestTrustChanges checks that commits before a trust change are verified under the old policy, and
 // commits after it under the new policy.
 func TestTrustChanges(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for _, c := range append(signerCases(), waitingCases()...) {
 		t.Run(c.name, func(t *testing.T) {
 			r, from := started(t)
@@ -248,6 +253,7 @@ func TestTrustChanges(t *testing.T) {
 // digest covers all of keys/, so an unreadable entry would break every later verification, even if
 // trust.yaml does not reference it.
 func TestKeysArePlain(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for path, content := range map[string]string{"keys/more": submodule, "keys/old.pub": symlink, "keys/a\x1b[2J": "x"} {
 		r, from := started(t)
 		tip := r.commit("alice", "Policy", edits{"trust.yaml": r.trustText(2), path: content}, from.Commit)
@@ -260,6 +266,7 @@ func TestKeysArePlain(t *testing.T) {
 
 // TestTime checks that valid_until is compared with Options.Now, and not with the commit's dates.
 func TestTime(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := started(t)
 	old := r.commitAt(1, "dave", "Old", edits{"README.md": "2"}, from.Commit)
 	cases := []struct {
@@ -287,6 +294,7 @@ func TestTime(t *testing.T) {
 
 // TestPending checks the description and the command for pending units.
 func TestPending(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := started(t, "  - {paths: [deployments/lone/**], signers: [dave]}")
 	two := r.commit("carol", "Two", edits{
 		"deployments/blog/compose.yaml": "2", "deployments/shop/compose.yaml": "2", "deployments/shop/.env": "2",

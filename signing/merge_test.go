@@ -53,6 +53,7 @@ func TestApprovalReach(t *testing.T) {
 // TestOldSide merges a side branch that forked long ago. It must be accepted within maxWalk
 // commits, and refused beyond that.
 func TestOldSide(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for _, c := range []struct {
 		commits int
 		refused bool
@@ -96,6 +97,7 @@ func TestSkewedClocks(t *testing.T) {
 // TestFanOut forks many branches from one large change. The step must be refused before it can
 // exhaust memory.
 func TestFanOut(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	const paths, lines = 2_500, 240
 	r, from := rooted(t)
 	large := edits{}
@@ -124,14 +126,14 @@ func TestFanOut(t *testing.T) {
 		}
 		top = same(append(parents, top)...)
 	}
-	v, err := Verify(r, from, same(from.Commit, top), Options{Now: testNow})
+	v, err := Verify(r, from, same(from.Commit, top), r.optionsWith())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if v.Refusal == nil || v.Refusal.Reason != ReasonTooLarge || !strings.Contains(v.Refusal.Detail, "summed over all merged branches") {
 		t.Errorf("refusal %+v", v.Refusal)
 	}
-	few, err := Verify(r, from, same(from.Commit, same(same(start), same(start))), Options{Now: testNow})
+	few, err := Verify(r, from, same(from.Commit, same(same(start), same(start))), r.optionsWith())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,6 +32,7 @@ func TestOversizedFileExists(t *testing.T) {
 }
 
 func TestOversizedProposalWaits(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for path, unit := range map[string]string{blogFile: "blog", blogImages: "blog", clusterFile: ClusterUnit} {
 		t.Run(path, func(t *testing.T) {
 			p := newProposing(t, edits{blogFile: composeWith("blog:$TAG"), blogImages: "TAG=1\n"}, blogTagsRule)
@@ -45,6 +46,7 @@ func TestOversizedProposalWaits(t *testing.T) {
 // TestImageTagsWithOversizedApprovedFile checks that a forge cannot change a variable that an
 // unreadable file might use.
 func TestImageTagsWithOversizedApprovedFile(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	p := newProposing(t, edits{blogFile: composeWith("blog:$TAG"), blogImages: "TAG=1\n"}, blogTagsRule)
 	big := p.commit("alice", "Grow", edits{"deployments/blog/notes": p.putSizeProof(oversizedText())}, p.base)
 	tag := p.tag("bob", "approve/blog/1", big, "yes")
@@ -53,6 +55,7 @@ func TestImageTagsWithOversizedApprovedFile(t *testing.T) {
 }
 
 func TestOversizedClusterFileIsNotApproved(t *testing.T) {
+	useRules(t, RulesSections)
 	f := newSectionFleet(t, delegated)
 	f.edit("alice", labelsA+backup1)
 	approved := f.accept().Position.Units[ClusterUnit].Tree

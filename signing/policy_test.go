@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -207,6 +208,7 @@ func (r *testRepo) targetText(version int) string {
 
 // TestPolicies runs the cases for each setting of trust.yaml.
 func TestPolicies(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for _, group := range []struct {
 		name, setting string
 		cases         []tagCase
@@ -245,6 +247,7 @@ func TestForgeDetail(t *testing.T) {
 // TestTargetOfAnchor checks that the anchor's content needs a target, because it counts as changed
 // by the first descendant.
 func TestTargetOfAnchor(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for name, c := range map[string]struct {
 		message string
 		tags    []string
@@ -279,11 +282,13 @@ func TestTargetBranch(t *testing.T) {
 	r, from := rooted(t, "require_target: true")
 	tip := r.commit("alice", "Two\n\nDeploy-Target: prod", edits{"deployments/blog/compose.yaml": "2"}, from.Commit)
 	for branch, accepted := range map[string]bool{"": false, "main": false, "prod": true} {
-		v, err := Verify(r, from, tip, Options{Now: testNow, Branch: branch})
+		options := r.optionsWith()
+		options.Branch = branch
+		v, err := Verify(r, from, tip, options)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if (v.Refusal == nil) != accepted {
+		if slices.Contains(v.Approved, "blog") != accepted {
 			t.Errorf("branch %q: %s", branch, r.show(v))
 		}
 	}

@@ -63,7 +63,7 @@ rules:
 
 // newPromotionRepo returns a repository in which version 1 of shop was promoted.
 func newPromotionRepo(t *testing.T) *promotionRepo {
-	r := &promotionRepo{testRepo: newTestRepo(t), staging: newTestNode(t, stagingID, "staging"), rules: RulesSections}
+	r := &promotionRepo{testRepo: newTestRepo(t), staging: newTestNode(t, stagingID, "staging"), rules: rulesOf(t)}
 	r.tip = r.commit("", "Anchor", edits{"trust.yaml": r.policy(1, r.staging.caHash(), "30m")})
 	r.at = Position{Commit: r.tip, Anchor: true, Environments: []string{"prod"}}
 	r.push("carol", edits{shopCompose: "shop 1", shopProdImages: pinnedWeb("1"), shopStagingImages: pinnedWeb("1")})
@@ -202,6 +202,7 @@ func TestPendingPromotionHasACommand(t *testing.T) {
 }
 
 func TestReceiptIsNoApproval(t *testing.T) {
+	useRules(t, RulesSections)
 	r := newPromotionRepo(t)
 	r.push("erin", edits{shopCompose: "shop 2", shopProdImages: pinnedWeb("2")})
 	receipt := r.receipt("2", nil)
@@ -265,7 +266,7 @@ func TestWhichChangesNeedAReceipt(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			review, err := trust.ReviewAt(r, Hash{}, r.tree(r.files[r.tip]), before, Options{Now: testNow, Images: listedImages})
+			review, err := trust.ReviewAt(r, Hash{}, r.tree(r.files[r.tip]), before, Options{Now: testNow, Images: listedImages, Rules: r.rules})
 			if err != nil || len(review.Units) != 1 || len(review.Units[0].VerifiedIn) > 0 != c.needs {
 				t.Errorf("review: %+v, %v", review, err)
 			}
@@ -319,6 +320,7 @@ func TestReapprovalNeedsNoReceipt(t *testing.T) {
 }
 
 func TestOverride(t *testing.T) {
+	useRules(t, RulesSections)
 	r := newPromotionRepo(t)
 	before := r.at
 	r.push("erin", edits{shopCompose: "shop 2", shopProdImages: "web web:latest"})

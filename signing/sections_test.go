@@ -32,7 +32,7 @@ type sectionFleet struct {
 
 func newSectionFleet(t *testing.T, trust ...string) *sectionFleet {
 	r, at := started(t, trust...)
-	return &sectionFleet{testRepo: r, t: t, at: at, tip: at.Commit, rules: RulesSections}
+	return &sectionFleet{testRepo: r, t: t, at: at, tip: at.Commit, rules: r.version}
 }
 
 func (f *sectionFleet) options(tags []Hash) Options {
@@ -92,6 +92,7 @@ func (f *sectionFleet) reapprovals() []Reapproval {
 }
 
 func TestGuardedSections(t *testing.T) {
+	useRules(t, RulesSections)
 	const start, upgrade, backup = labelsA + upgrade1 + backup1, "cluster.yaml#upgrade", "cluster.yaml#backup"
 	evil := "backup: {targets: {main: {path: /backup}, evil: {path: /evil}}}\n"
 	evilAndRoot := "backup: {targets: {main: {path: /backup2}, evil: {path: /evil}}}\n"
@@ -199,7 +200,7 @@ func TestSectionDelegationErrors(t *testing.T) {
 
 func TestSectionNeedsRootThreshold(t *testing.T) {
 	r, at := rooted(t, delegated)
-	f := &sectionFleet{testRepo: r, t: t, at: at, tip: at.Commit, rules: RulesSections}
+	f := &sectionFleet{testRepo: r, t: t, at: at, tip: at.Commit, rules: r.version}
 	f.edit("alice", labelsA+upgrade1)
 	f.edit("ci", labelsB+upgrade1)
 	p := f.accept().Pending

@@ -82,6 +82,7 @@ func TestJudgeOld(t *testing.T) {
 
 // TestGrounds checks that a unit records its first 100 paths, grouped by approvers.
 func TestGrounds(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := rooted(t)
 	change := edits{"deployments/new/images.env": "1"}
 	for i := range 2 * maxGroundPaths {
@@ -160,6 +161,7 @@ func TestGroundsKeepComposeFile(t *testing.T) {
 // TestJudgeKeptGrounds checks that a file's approvers are remembered after later changes to other
 // files of the deployment.
 func TestJudgeKeptGrounds(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	const evil = "deployments/blog/compose.yaml"
 	for name, c := range map[string]struct {
 		later   edits

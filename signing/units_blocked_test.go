@@ -188,6 +188,7 @@ func TestRenamedByMistake(t *testing.T) {
 // TestRemovalNeedsItsApprovals replaces shop with a symlink and then deletes the symlink. An
 // approval of the symlink must not count for the removal, which needs two approvals.
 func TestRemovalNeedsItsApprovals(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := rooted(t)
 	link := r.commit("bob", "Link", edits{"deployments/shop/compose.yaml": gone, "deployments/shop": symlink}, from.Commit)
 	away := r.commit("bob", "Away", edits{"deployments/shop": gone}, link)

@@ -89,7 +89,7 @@ func TestNoReapprovalUnderOldRules(t *testing.T) {
 func TestReapprovalCountsSigners(t *testing.T) {
 	for compromised, signers := range map[bool][]string{false: {"carol"}, true: {"carol", "alice"}} {
 		r, at := rooted(t) // alice and bob approved shop
-		f := &sectionFleet{testRepo: r, t: t, at: at, tip: at.Commit, rules: RulesSections}
+		f := &sectionFleet{testRepo: r, t: t, at: at, tip: at.Commit, rules: r.version}
 		revoked := fmt.Sprintf("revoked: [{key: %q, compromised: %t}]\n", f.fingerprint("bob"), compromised)
 		f.approve("bob-laptop", TrustUnit, f.change("alice", edits{trustFile: f.rootText(2, 2, "alice", "bob") + revoked}))
 		f.accept()

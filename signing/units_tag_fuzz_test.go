@@ -8,6 +8,7 @@ import (
 // FuzzTag checks that arbitrary tags never cause a refusal, and that only the exact tag that bob
 // signed counts as an approval.
 func FuzzTag(f *testing.F) {
+	useRules(f, RulesWholeFile)
 	r, from := rooted(f)
 	two := twoBy(r, "alice", from.Commit)
 	signed := r.tagData("bob", "approve/shop/2", two, "yes")
@@ -25,7 +26,7 @@ func FuzzTag(f *testing.F) {
 			return
 		}
 		src := overlay{r, id, Object{Type: TagObject, Data: data}}
-		v, err := Verify(src, from, two, Options{Now: testNow, Tags: []Hash{id}})
+		v, err := Verify(src, from, two, r.optionsWith(id))
 		if err != nil || v.Refusal != nil || v.Position.Commit != two {
 			t.Fatalf("verdict %+v, error %v", v, err)
 		}

@@ -286,6 +286,7 @@ cluster waits: cluster.yaml; has alice, needs 2 of bob
 // split or on the order of the tags, that the tags that counted are sufficient, and that verifying
 // again changes nothing.
 func TestTags(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	for group, cases := range map[string][]tagCase{
 		"counts": countingTags(), "counts for nothing": uselessTags(), "late": lateTags(),
 	} {
@@ -385,6 +386,7 @@ func TestLargeTag(t *testing.T) {
 // TestLateTagOfRestoredContent checks that a tag on an old commit does not count after its content
 // was changed and then restored.
 func TestLateTagOfRestoredContent(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := rooted(t)
 	two := twoBy(r, "alice", from.Commit)
 	four := r.commit("alice", "Four", shop("2"), r.commit("alice", "Three", shop("3"), two))
@@ -400,8 +402,9 @@ func TestLateTagOfRestoredContent(t *testing.T) {
 
 // TestMissingTag checks that a missing tag object is an error and not a verdict.
 func TestMissingTag(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from := rooted(t)
-	if _, err := Verify(r, from, twoBy(r, "alice", from.Commit), Options{Now: testNow, Tags: []Hash{{7}}}); err == nil || !strings.Contains(err.Error(), ErrNotFound.Error()) {
+	if _, err := Verify(r, from, twoBy(r, "alice", from.Commit), r.optionsWith(Hash{7})); err == nil || !strings.Contains(err.Error(), ErrNotFound.Error()) {
 		t.Errorf("got %v", err)
 	}
 	// If nothing is pending, the tags are not read.

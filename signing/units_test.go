@@ -366,6 +366,7 @@ shop: Start by bob in Start
 // TestApprovals checks the approvals in each case, verifying the range both at once and commit by
 // commit.
 func TestApprovals(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	groups := map[string][]approvalCase{
 		"signature": ownSignatureCases(), "content": contentCases(),
 		"merge": mergeCases(), "crossed merge": crossedMergeCases(),

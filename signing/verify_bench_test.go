@@ -26,7 +26,7 @@ func BenchmarkVerifyRange(b *testing.B) {
 	b.ResetTimer()
 	start := time.Now()
 	for b.Loop() {
-		v, err := Verify(r, from, tip, Options{Now: testNow})
+		v, err := Verify(r, from, tip, r.optionsWith())
 		if err != nil || v.Refusal != nil || len(v.Commits) != commits {
 			b.Fatal(err, v)
 		}

@@ -25,6 +25,7 @@ func rewritten(tb testing.TB) (r *testRepo, from Position, anchor, other Hash) {
 
 // TestReanchor covers valid and invalid reanchor orders.
 func TestReanchor(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	line := func(at Hash) string { return "Reanchor: " + at.String() }
 	const stays = "at Start\nblog: Start by bob in Start\n" + shopStart
 	// The signers of the order approve the target's content.
@@ -125,6 +126,7 @@ tag approve/reanchor/b
 
 // TestReanchorPosition checks that Reanchor keeps approved revisions and drops pending changes.
 func TestReanchorPosition(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	r, from, _, other := rewritten(t)
 	waiting := r.verify(from, r.commit("alice", "Two", edits{"deployments/shop/compose.yaml": "2", "deployments/new/compose.yaml": "1", "cluster.yaml": "1"}, from.Commit))
 	at, trust, err := Reanchor(r, waiting.Position, other)

@@ -8,11 +8,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/hiddeco/sshsig"
 	"golang.org/x/crypto/ssh"
+
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // testNow is the Options.Now of the tests. The test commits are older.
@@ -36,12 +39,33 @@ type testRepo struct {
 	files   map[Hash]edits // the whole tree of each commit
 	keys    map[string]ssh.Signer
 	clock   int64
+	version Rules // see useRules
+}
+
+// rulesByTest holds the arguments of useRules, by the name of the top-level test.
+var rulesByTest sync.Map
+
+// useRules makes the fixtures of a top-level test verify under old rules, which stored histories still need. The default
+// is RulesNewest.
+func useRules(tb testing.TB, rules Rules) { rulesByTest.Store(tb.Name(), rules) }
+
+func rulesOf(tb testing.TB) Rules {
+	test, _, _ := strings.Cut(tb.Name(), "/")
+	if rules, found := rulesByTest.Load(test); found {
+		return rules.(Rules)
+	}
+	return RulesNewest
+}
+
+// optionsWith returns the options for verifying the repository with the given tags.
+func (r *testRepo) optionsWith(tags ...Hash) Options {
+	return Options{Now: testNow, Tags: tags, Rules: r.version, Sections: desired.ClusterSections}
 }
 
 func newTestRepo(tb testing.TB) *testRepo {
 	return &testRepo{
 		tb: tb, objects: fixtureSource{}, files: make(map[Hash]edits),
-		keys: make(map[string]ssh.Signer), clock: testNow.Unix() - 1_000_000,
+		keys: make(map[string]ssh.Signer), clock: testNow.Unix() - 1_000_000, version: rulesOf(tb),
 	}
 }
 
@@ -213,11 +237,7 @@ func started(tb testing.TB, extra ...string) (*testRepo, Position) {
 // verify calls Verify, and fails the test on an error.
 func (r *testRepo) verify(from Position, tip Hash) *Verdict {
 	r.tb.Helper()
-	v, err := Verify(r, from, tip, Options{Now: testNow, MaxStep: 8})
-	if err != nil {
-		r.tb.Fatal(err)
-	}
-	return v
+	return r.verifyTags(from, tip)
 }
 
 // tag stores an annotated tag for a commit. The tag is unsigned if by is "".
@@ -279,7 +299,9 @@ func rooted(tb testing.TB, extra ...string) (*testRepo, Position) {
 // verifyTags is verify with tags.
 func (r *testRepo) verifyTags(from Position, tip Hash, tags ...Hash) *Verdict {
 	r.tb.Helper()
-	v, err := Verify(r, from, tip, Options{Now: testNow, MaxStep: 8, Tags: tags})
+	options := r.optionsWith(tags...)
+	options.MaxStep = 8
+	v, err := Verify(r, from, tip, options)
 	if err != nil {
 		r.tb.Fatal(err)
 	}

@@ -183,6 +183,7 @@ func carolRevoked(r *testRepo) string {
 // TestRefusals puts each kind of bad commit between good commits. The commits before it must be
 // accepted, the refusal must name it, and the commits after it must have no effect.
 func TestRefusals(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	var cases []refusalCase
 	cases = append(cases, signatureCases()...)
 	cases = append(cases, objectCases()...)
@@ -289,7 +290,7 @@ func TestMissingEvidence(t *testing.T) {
 	tip := r.commit("alice", "Policy", edits{"trust.yaml": r.trustText(2)}, merge)
 
 	recorder := NewRecorder(r)
-	want, err := Verify(recorder, from, tip, Options{Now: testNow})
+	want, err := Verify(recorder, from, tip, r.optionsWith())
 	if err != nil || want.Refusal != nil {
 		t.Fatal(err, want.Refusal)
 	}
@@ -297,7 +298,7 @@ func TestMissingEvidence(t *testing.T) {
 	for _, id := range recorder.IDs() {
 		evidence[id] = r.objects[id]
 	}
-	got, err := Verify(evidence, from, tip, Options{Now: testNow})
+	got, err := Verify(evidence, from, tip, r.optionsWith())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -307,7 +308,7 @@ func TestMissingEvidence(t *testing.T) {
 	for _, id := range recorder.IDs() {
 		kept := evidence[id]
 		delete(evidence, id)
-		if v, err := Verify(evidence, from, tip, Options{Now: testNow}); !errors.Is(err, ErrNotFound) || v != nil {
+		if v, err := Verify(evidence, from, tip, r.optionsWith()); !errors.Is(err, ErrNotFound) || v != nil {
 			t.Errorf("without %s %s: verdict %+v, error %v", kept.Type, id, v, err)
 		}
 		evidence[id] = kept
@@ -361,7 +362,7 @@ func TestBrokenPosition(t *testing.T) {
 	tip := r.commit("bob", "Next", shop("2"), from.Commit)
 	c, _ := ReadCommit(r, from.Commit)
 	r.objects[c.Tree] = Object{Type: TreeObject}
-	if v, err := Verify(r, from, tip, Options{Now: testNow}); err == nil || v != nil {
+	if v, err := Verify(r, from, tip, r.optionsWith()); err == nil || v != nil {
 		t.Errorf("verdict %+v, error %v", v, err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 // TestVouch covers Vouch-For trailers for commits without a valid signature.
 func TestVouch(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	blog := func(content string) edits { return edits{"deployments/blog/compose.yaml": content} }
 	vouch := func(r *testRepo, by string, parent Hash, named ...Hash) Hash {
 		text := "Vouch\n"
