@@ -82,6 +82,7 @@ func referenceSection(heading, text, code string) string {
 
 // ownFlags returns the usage of the flags that cmd does not share with its parent.
 func ownFlags(cmd *cobra.Command) string {
+	commands.ShortenSwitches(cmd)
 	inParent := map[string]bool{}
 	if cmd.HasParent() {
 		for line := range strings.Lines(cmd.Parent().LocalFlags().FlagUsages()) {

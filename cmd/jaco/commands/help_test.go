@@ -3,6 +3,8 @@ package commands
 import (
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 )
 
 func helpOf(t *testing.T, command string) string {
@@ -38,4 +40,25 @@ func TestHelpOrder(t *testing.T) {
 	if help := helpOf(t, "status logs"); strings.Contains(help, "With --wait") {
 		t.Errorf("a subcommand explains --wait:\n%s", help)
 	}
+}
+
+func TestHelpPrintsSwitchesWithoutAValue(t *testing.T) {
+	var visit func(cmd *cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		help := helpOf(t, strings.TrimPrefix(cmd.CommandPath(), "jaco"))
+		for _, unwanted := range []string{"[=true|false]", "(default false)"} {
+			if strings.Contains(help, unwanted) {
+				t.Errorf("%s --help has %q:\n%s", cmd.CommandPath(), unwanted, help)
+			}
+		}
+		if !strings.Contains(help, "-h, --help  ") {
+			t.Errorf("%s --help lacks the switch --help:\n%s", cmd.CommandPath(), help)
+		}
+		for _, child := range cmd.Commands() {
+			visit(child)
+		}
+	}
+	root := New("devel")
+	root.InitDefaultCompletionCmd()
+	visit(root)
 }

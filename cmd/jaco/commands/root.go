@@ -45,6 +45,7 @@ command does not deploy anything: to change what runs, push a signed commit.
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetVersionTemplate("jaco {{.Version}}\n")
+	shortenSwitchesInUsage(root)
 	global.AddTo(root)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &cli.ExitCodeError{Code: cli.ExitUsage, Err: cli.WithHelpHint(cmd, err)}
