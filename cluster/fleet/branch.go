@@ -19,15 +19,13 @@ type Branch struct {
 	Now    func() time.Time
 	// Node is the state of a cluster that follows the branch, or nil.
 	Node *rpc.Position
-	// PolicyCommit is a commit with the policy in force, if that is known without the node's state.
-	PolicyCommit signing.Hash
 
 	replay *signing.Replay
 }
 
 // Options returns the options with which the node verifies the branch. Without a node, the newest rules apply.
 func (b *Branch) Options() signing.Options {
-	rules := cluster.RulesOf(cluster.FormatNewest)
+	rules := signing.RulesNewest
 	if b.Node != nil {
 		rules = b.Node.Rules
 	}
@@ -46,11 +44,10 @@ type Policy struct {
 
 // Policy returns the policy in force at the tip.
 func (b *Branch) Policy() (p Policy, err error) {
-	at := signing.Position{Commit: cmp.Or(b.PolicyCommit, b.Tip)}
-	switch {
-	case b.Node != nil:
+	at := signing.Position{Commit: b.Tip}
+	if b.Node != nil {
 		at = b.Node.Position
-	case b.PolicyCommit.IsZero():
+	} else {
 		if p.Unknown = b.loadReplay(); p.Unknown == nil {
 			at = b.replay.Policy()
 		}

@@ -16,7 +16,7 @@ import (
 type Cluster struct {
 	Source       signing.Source
 	Environments []string
-	// Node is nil if the node does not provide its verification state, as in releases before 0.5.0.
+	// Node is the node's verification state. It may be nil.
 	Node *rpc.Position
 }
 

@@ -83,6 +83,8 @@ func (c *Client) Position(ctx context.Context) (*Position, error) {
 	if err := json.Unmarshal(out.GetPositionJson(), &p); err != nil {
 		return nil, fmt.Errorf("decode the node's position: %w", err)
 	}
-	c.reportVersion(p.Version)
+	if err := c.checkVersion(p.Version); err != nil {
+		return nil, err
+	}
 	return &p, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/outcomes"
 	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
 
@@ -165,6 +166,7 @@ func (m *fakeMember) Status() *status.Status {
 		st.Sync.Anchor = m.signed.Anchor.String()
 	}
 	states[m.currentState()](st)
+	outcomes.Derive(st)
 	select {
 	case m.asked <- struct{}{}:
 	default:
@@ -271,6 +273,9 @@ func (m *fakeMember) Audit(_ context.Context, f cluster.AuditFilter, _ bool, eac
 			!strings.HasPrefix(r.Revision, f.Revision) || f.Actor != "" && r.Actor != f.Actor || f.Limit > 0 && sent == f.Limit {
 			continue
 		}
+		if slices.Contains(f.Hide, r.Type) || f.Before > 0 && r.Number >= f.Before {
+			continue
+		}
 		sent++
 		if err := each(r); err != nil {
 			return err
@@ -319,4 +324,6 @@ func (m *fakeMember) Lines(_ context.Context, r rpc.LogsRequest, each func(rpc.L
 }
 
 // Position implements rpc.Member.
-func (m *fakeMember) Position() rpc.Position { return rpc.Position{Rules: signing.RulesNewest} }
+func (m *fakeMember) Position() rpc.Position {
+	return rpc.Position{Rules: signing.RulesNewest, Version: fullStatus().Cluster.Version}
+}

@@ -12,7 +12,7 @@ type Setting struct {
 	Effect      string // describes the setting in the output of "signer add"
 }
 
-// DowngradeApprovals is the name of a setting that needs signing.RulesRelease8.
+// DowngradeApprovals is the name of the setting for signing.Trust.DowngradeApprovals.
 const DowngradeApprovals = "downgrade_approvals"
 
 // ApprovalSettings returns the recommended settings for a policy whose signers have the given classes. The result

@@ -54,7 +54,6 @@ func TestCutoverObstacleIgnoresWording(t *testing.T) {
 		"shared network":        {preparing(status.CodeSharedNetwork, "reworded"), false},
 		"misleading text":       {preparing(status.CodePullFailed, "waiting for the cutover"), true},
 		"dependency":            {status.Service{Desired: 1, Code: status.CodeDependency, Reason: "reworded"}, false},
-		"older node":            {status.Service{Desired: 1, Reason: "waiting for dependency db to start"}, false},
 		"no node can take them": {status.Service{Desired: 1, Code: status.CodeNoNode, Reason: "waiting for service"}, true},
 	} {
 		if obstacle := cutoverObstacle(&status.Deployment{Services: []status.Service{c.service}}); (obstacle != "") != c.blocks {

@@ -48,7 +48,10 @@ plaintext. The command decrypts them with your own key.`,
 				if err != nil {
 					return err
 				}
-				node, _ := client.Position(cmd.Context()) // nil from a node of an earlier release
+				node, err := client.Position(cmd.Context())
+				if err != nil {
+					return err
+				}
 				result, err := exportClone(cmd.Context(), ".", st, node, client)
 				if err != nil {
 					return err

@@ -8,12 +8,9 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"slices"
 
 	"filippo.io/age"
 
-	"github.com/jaco-sh/jaco/cluster/readers"
-	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/secretfile"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
@@ -39,13 +36,11 @@ func (d *decrypter) decryptFor(ctx context.Context, deployment string, file desi
 	if err != nil {
 		return nil, fmt.Errorf("decrypt %s: %w", file.Path, err)
 	}
-	answer, err := d.node.QueryRecipient(ctx, rpc.RecipientQuery{Unit: deployment, FileName: file.Path, File: []byte(file.Data)})
-	if err != nil {
+	_, err = secretfile.CheckOpens(ctx, d.node, deployment, file.Path, []byte(file.Data))
+	if errors.Is(err, secretfile.ErrOtherKey) {
+		return nil, fmt.Errorf("%s is not decrypted, because %w", file.Path, err)
+	} else if err != nil {
 		return nil, fmt.Errorf("check %s: %w", file.Path, err)
-	}
-	// Leaving must stay possible without an upgrade, although an older node can only name its recipient.
-	if opens := answer.Opens || !answer.Checked && slices.Contains(readers.Listed(parsed), answer.Key); !opens {
-		return nil, fmt.Errorf("%s is not decrypted, because %w", file.Path, secretfile.ErrOtherKey)
 	}
 	if d.known[file] == nil {
 		d.known[file], err = d.own.Decrypt(parsed)

@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/review"
-	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 func TestEnvironmentsAreShownTogether(t *testing.T) {
@@ -57,29 +55,5 @@ File deployments/shop/env/b/a.sops.env in b (like deployments/shop/env/prod/a.so
 `
 	if out.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", &out, want)
-	}
-}
-
-func TestListNeedsUpgradedClusters(t *testing.T) {
-	node := func(rules signing.Rules, environments ...string) *rpc.Position {
-		return &rpc.Position{Rules: rules, Position: signing.Position{Environments: environments}}
-	}
-	for name, test := range map[string]struct {
-		node  *rpc.Position
-		scope string
-		want  bool
-	}{
-		"no cluster":                 {nil, "shop@prod", false},
-		"during an upgrade":          {node(signing.RulesRelease6, "prod", "staging"), "shop@prod", false},
-		"upgraded":                   {node(signing.RulesRelease7, "prod", "staging"), "blog", true},
-		"on another cluster":         {node(signing.RulesRelease7, "staging"), "shop@prod", false},
-		"also on another cluster":    {node(signing.RulesRelease7, "staging"), "blog", false},
-		"only on the node's cluster": {node(signing.RulesRelease7, "staging"), "blog@staging", true},
-	} {
-		b := branchForecaster{trust: &signing.Trust{Environments: []string{"prod", "staging"}}}
-		b.Node = test.node
-		if got := b.readsLists([]reviewTag{{scope: "shop@staging"}, {scope: test.scope}}); got != test.want {
-			t.Errorf("%s: readsLists = %v", name, got)
-		}
 	}
 }

@@ -61,10 +61,7 @@ func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deploym
 	if d.Withdrawn == "" {
 		return false, nil
 	}
-	rules := cluster.RulesOf(cluster.FormatNewest)
-	if r.branch.Node != nil {
-		rules = r.branch.Node.Rules
-	}
+	rules := r.branch.Node.Rules
 	newest := &verified.Accepted{Revision: net.Base, Desired: review.Before(net)}
 	recorded := cluster.DeploymentStatus{
 		Converged: net.Base, OnRequest: true, RollbackHold: d.RollbackHold, RollbackSignedAt: d.RollbackSignedAt,

@@ -126,11 +126,7 @@ func backup(st *status.Status, d *status.Deployment) (preparedRequest, error) {
 
 // exec needs a deployment that holds only the selected service.
 func (q *request) exec(d *status.Deployment) preparedRequest {
-	running := d.Target
-	if d.Outcome.IsRolledBack() || d.Outcome.State == status.OutcomeHeld { // only an older node omits Service.Revision
-		running = d.Revision
-	}
-	p := commandRequest(q.subject(d), q.command, cmp.Or(d.Services[0].Revision, running))
+	p := commandRequest(q.subject(d), q.command, cmp.Or(d.Services[0].Revision, d.Target))
 	p.notes = append(p.notes, "Image: "+d.Services[0].Image)
 	return p
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/outcomes"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -44,7 +45,9 @@ func blogReviewer(t *testing.T, services ...string) (_ *clusterReviewer, commits
 	clone := rig.Must[*cli.Clone](t)(cli.OpenClone(context.WithoutCancel(t.Context()), repo.Dir, os.Stderr))
 	t.Cleanup(func() { check(t, clone.Close()) })
 	st := &status.Status{Sync: status.Sync{Accepted: anchor}, Deployments: []status.Deployment{{Name: "blog"}}}
-	return rig.Must[*clusterReviewer](t)(newClusterReviewer(t.Context(), clone, st, nil, "blog")), commits
+	at := signing.Position{Commit: rig.Must[signing.Hash](t)(signing.ParseHash(anchor))}
+	node := &rpc.Position{Position: at, Rules: signing.RulesNewest}
+	return rig.Must[*clusterReviewer](t)(newClusterReviewer(t.Context(), clone, st, node, "blog")), commits
 }
 
 func TestRollbackChoosesARelease(t *testing.T) {
@@ -115,7 +118,6 @@ func TestReviewSaysWhetherARollbackEnds(t *testing.T) {
 func TestReviewKnowsThatAnOldChangeEndsNoRollback(t *testing.T) {
 	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:1', user: bad", "image: 'web:1', user: bad, init: true",
 		"image: 'web:2', user: bad, init: true")
-	r.branch.Node = &rpc.Position{Rules: signing.RulesNewest}
 	d := &r.status.Deployments[0]
 	d.Revision = commits[0]
 	d.Withdrawn = commits[1]
@@ -150,14 +152,10 @@ func TestDowngradeIsExplicit(t *testing.T) {
 	wantParts(t, g.tags[0].name, "!downgrade") // that tag may need more signers
 }
 
-func TestHoldNeedsUpgradedNodes(t *testing.T) {
+func TestRollbackWithHold(t *testing.T) {
 	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:2'")
 	d := &r.status.Deployments[0]
 	d.Revision, d.Target, d.Rollback = commits[1], commits[1], &status.Rollback{Revision: commits[0]}
-	_, err := r.rollback(t.Context(), "", signing.RollbackOptions{Hold: true})
-	wantParts(t, fmt.Sprint(err), "on every node", "jaco audit review blog --rollback --sign --to "+commits[0][:12])
-
-	d.Rollback.CanHold = true
 	g := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", signing.RollbackOptions{Hold: true}))[0]
 	wantParts(t, fmt.Sprint(g.tags[0].name, g.sections[0].notes, g.next), "rollback/blog/hold/", "until a person signs", "--rollback --hold --sign")
 }
@@ -185,7 +183,7 @@ func TestReviewWarnsOfRollbackInAnotherEnvironment(t *testing.T) {
 		{Name: "blog--staging", Folder: "blog", Environment: "staging", Target: "bad", Sync: status.AxisHeld},
 		{Name: "shop--staging", Folder: "shop", Environment: "staging", Target: "bad", Sync: status.AxisHeld},
 	}}
-	st.AddLegacyOutcomes()
+	outcomes.Derive(st)
 	want := []string{"shop@staging has rolled this commit back; see `jaco status shop@staging`"}
 	if got := rollbacksElsewhere(st, &status.Pending{Deployment: "shop", Revision: "bad"}); !slices.Equal(got, want) {
 		t.Errorf("the warnings are %q, want %q", got, want)

@@ -196,13 +196,17 @@ func DecodeText(text []byte) []byte {
 // NodeTimeout limits how long a command that also works without a cluster waits for the node's state.
 const NodeTimeout = 5 * time.Second
 
-// NodePosition returns the state of the selected cluster, or nil if no node provides it in time.
-func NodePosition(ctx context.Context, global *Flags) (node *rpc.Position) {
+// NodePosition returns the state of the selected cluster, or nil if no node provides it in time. It fails only
+// if the node is too old.
+func NodePosition(ctx context.Context, global *Flags) (node *rpc.Position, err error) {
 	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
-	_ = WithClient(global, func(client *rpc.Client) (err error) { // callers state what they cannot know without it
+	err = WithClient(global, func(client *rpc.Client) (err error) {
 		node, err = client.Position(ctx)
 		return err
 	})
-	return node
+	if errors.Is(err, errOldNode) {
+		return nil, err
+	}
+	return node, nil // callers state what they cannot know without a node
 }

@@ -21,7 +21,7 @@ type Flags struct {
 	stdin   func() io.Reader
 	Changed func(flag string) bool // reports whether the command line has the global flag
 
-	checkVersion func(nodeVersion string) // see newVersionCheck
+	checkVersion func(nodeVersion string) error // see newVersionCheck
 }
 
 // AddTo registers the flags on the root command.

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,21 +13,42 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
-// newVersionCheck returns a function that takes a node's version, and warns once if this program is older.
-// An older program refuses the fields that it does not know, and overlooks new kinds of faults.
-func newVersionCheck(root *cobra.Command) func(nodeVersion string) {
+// oldestRelease is the release before this one, which is the oldest that jaco works with. Raise it with
+// cluster.FormatOldest.
+const oldestRelease = "0.8"
+
+var errOldNode = errors.New("this jaco needs jacod " + oldestRelease + " or later")
+
+// newVersionCheck returns a function that checks a node's version. It refuses a node that is too old, and warns once if
+// this program is older than the node. An older program refuses the fields that it does not know, and overlooks new
+// kinds of faults.
+//
+// The cluster's log format does not matter, because the status of an upgraded node explains how to finish the upgrade.
+func newVersionCheck(root *cobra.Command) func(nodeVersion string) error {
 	var once sync.Once
-	return func(nodeVersion string) {
+	return func(nodeVersion string) error {
+		if isTooOld(nodeVersion) {
+			running := cmp.Or(terminal.Sanitize(nodeVersion), "an older version")
+			return WithHint(fmt.Errorf("the node runs %s, but %w", running, errOldNode),
+				"Install the current package on every node, or use the jaco of the node's release.")
+		}
 		own := releaseOf(root.Version)
 		if own == nil || slices.Compare(own, releaseOf(nodeVersion)) >= 0 {
-			return
+			return nil
 		}
 		once.Do(func() {
 			fmt.Fprintf(root.ErrOrStderr(), "Warning: jaco %s is older than the cluster, which runs %s.\n"+
 				"Install jaco %[2]s here. Until then, jaco may refuse valid files or give wrong results.\n",
 				root.Version, terminal.Sanitize(nodeVersion))
 		})
+		return nil
 	}
+}
+
+// isTooOld reports whether a node is older than oldestRelease. Such a node omits the version from its position.
+func isTooOld(nodeVersion string) bool {
+	release := releaseOf(nodeVersion)
+	return nodeVersion == "" || release != nil && slices.Compare(release, releaseOf(oldestRelease)) < 0
 }
 
 // releaseOf returns the major and minor numbers of a version, or nil for a development build without a release tag.

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/clitest"
@@ -233,28 +232,6 @@ jobs: {mail: {image: mail, triggers: {schedule: ["0 4 * * *"]}}}
 	wantParts(t, out, "error: ", "amber.other.co.uk (blog@amber, shop@amber)", "--domain 'shop-{env}.example.net'")
 	m.WantClean()
 	wantParts(t, m.Run("", "bootstrap environment add blog blue --preview"), "production's cookies for example.co.uk")
-}
-
-// upgradingPlanner is an upgradingNode that computes plans.
-type upgradingPlanner struct{ *clitest.PlanningNode }
-
-func (n upgradingPlanner) Position() rpc.Position {
-	return clitest.UpgradingNode{VerifyingNode: n.VerifyingNode}.Position()
-}
-
-// The command writes no field that an upgrading cluster would refuse.
-func TestEnvironmentAddDuringUpgrade(t *testing.T) {
-	m := clitest.NewTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n")
-	m.As("root").Sh("git branch -qu origin/main")
-	n := upgradingPlanner{m.PlanningNode()}
-	server := rpc.NewServer(n, n)
-	server.Attach(n, n, n, n)
-	m.Listen(server)
-	out := m.Run("", "bootstrap environment add shop amber blue --preview")
-	wantParts(t, out, "scheduled jobs run as in production", "previews reach the nodes", "!only on demand", "!only public")
-	wantParts(t, m.Sh("cat deployments/shop/env/amber/jaco.yaml"), "preview: true", "!schedules")
-	m.SignPrinted(out)
-	m.WantNoPatch("status plan deployments/shop --patch", "nothing to edit")
 }
 
 func TestPatchLimitsReach(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/imagetags"
 	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
@@ -64,50 +63,6 @@ func TestEnvironmentAddKeepsTheGrantOfProduction(t *testing.T) {
 	m.As("bot").Sh("git add -A && git commit -qm Build")
 	m.Push()
 	m.WantWaiting("shop--staging")
-}
-
-// staleBotRule was written for a team of alice and bob. Since then, carol has replaced bob.
-const staleBotRule = `rules:
-  - {paths: ["deployments/**"]}
-  - {paths: ["deployments/shop/**"], environments: [prod], signers: [alice, bob]}
-  - {paths: ["deployments/shop/env/prod/images.env"], environments: [prod], signers: [bot, alice, bob], approvals: 1}
-`
-
-func TestPatchReplacesAStaleBotRule(t *testing.T) {
-	m := clitest.NewTeam(t, staleBotRule, "prod", "staging")
-	m.Serve()
-	wantParts(t, strings.Join(m.OfflinePlan("").Warnings, "\n"), "!--patch")
-	m.WantNoPatch("status trust --patch", "nothing to edit")
-	m.As("root").Edit("trust.yaml", `s/^version: 1/version: 2/; s/\[alice, bob\]/[alice, carol]/`).Push()
-	m.As("bob").Edit(clitest.ProdFolder+"images.env", "s/1/2/").Push()
-	m.WantWaiting() // the rule keeps its meaning
-
-	warnings := strings.Join(m.OfflinePlan("").Warnings, "\n")
-	wantParts(t, warnings, "lets bot set the image tags of shop@prod still lists bob and lacks carol")
-	_, command, _ := strings.Cut(warnings, "run in a clone: jaco ")
-	command, _, _ = strings.Cut(command, "\n")
-	_, notes := m.As("root").ApplyPatch(command)
-	wantParts(t, notes, "update jaco in all pipelines and on all computers")
-	m.SignPrinted(notes)
-	wantParts(t, strings.Join(m.OfflinePlan("").Warnings, "\n"), "!--patch")
-	for _, signer := range []string{"carol", "bot"} {
-		m.As(signer).Edit(clitest.ProdFolder+"images.env", "s/=.*/="+signer+"/").Push()
-		m.WantWaiting()
-	}
-	m.As("bob").Edit(clitest.ProdFolder+"images.env", "s/=.*/=bob/").Push()
-	m.WantWaiting("shop")
-}
-
-func TestBotGrantNeedsAnUpgradedCluster(t *testing.T) {
-	m := clitest.NewTeam(t, strings.Replace(staleBotRule, "[bot, alice, bob]", "[bot, alice]", 1), "prod", "staging")
-	n := clitest.UpgradingNode{VerifyingNode: m.Node}
-	server := rpc.NewServer(n, n)
-	server.Attach(n, n, n, n)
-	m.Listen(server)
-	wantParts(t, m.AddSigner("ci", "--bot shop@staging"), "error: ", "needs a newer version of JACO on every node")
-	m.WantNoPatch("status trust --patch", "needs a newer version of JACO on every node")
-	m.WantNoPatch("status cluster --patch", "needs a newer version of JACO on every node")
-	m.WantClean()
 }
 
 func TestPlanWarnsIfABotCanSetOtherVariables(t *testing.T) {

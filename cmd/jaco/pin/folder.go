@@ -57,9 +57,9 @@ func (s *site) pinned() string {
 // repositoryAndTag splits the reference. The tag is "" only if the reference has a digest and no tag.
 func (s *site) repositoryAndTag() (repository, tag string) {
 	tagged := s.tagged()
-	switch colon := strings.LastIndex(tagged, ":"); {
-	case colon > strings.LastIndex(tagged, "/"):
-		return tagged[:colon], tagged[colon+1:]
+	switch before, after, found := strings.CutLast(tagged, ":"); {
+	case found && !strings.Contains(after, "/"):
+		return before, after
 	case s.pinned() != "":
 		return tagged, ""
 	}

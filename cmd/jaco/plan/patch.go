@@ -21,9 +21,6 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// updateClientsStep accompanies each patch that adds a field which older versions of jaco refuse.
-const updateClientsStep = "First update jaco in all pipelines and on all computers, because older versions cannot read the new field."
-
 // PatchFlags holds the flags that print a remedy as a patch.
 type PatchFlags struct {
 	enabled bool
@@ -208,9 +205,6 @@ func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags 
 		job.scope = &patchScope{branch: st.Sync.Branch}
 	}
 	if t.Deployment == signing.TrustUnit && len(job.clusters[0].refused) == 0 {
-		if job.node, err = client.Position(cmd.Context()); err != nil {
-			return err
-		}
 		job.addsDowngrades = slices.ContainsFunc(st.Cluster.WarningDetails, func(w status.Warning) bool {
 			return w.Code == status.CodeDowngradeNeedsTeam
 		})
@@ -299,9 +293,7 @@ type patchJob struct {
 	otherWaits []dryrun.DataWait
 	// scope is nil if the problems are already limited to a deployment that the user has named.
 	scope *patchScope
-	// node is set if the patch replaces outdated bot rules.
-	node *rpc.Position
-	// addsDowngrades is set with node if the patch also adds downgrade_approvals.
+	// addsDowngrades is set if the patch adds downgrade_approvals.
 	addsDowngrades bool
 	// limitsReach is set if the patch may limit the reach of the previews in scope.folder.
 	limitsReach bool
@@ -369,7 +361,7 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		chosen = nil
 		steps = append(steps, "This patch edits only trust.yaml, because a problem above needs your choice. Apply it first.", retry)
 	}
-	if j.node != nil {
+	if j.addsDowngrades {
 		more, err := j.patchPolicy(ctx)
 		if err != nil {
 			return err
@@ -412,19 +404,14 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	return nil
 }
 
-// patchPolicy makes the edits of trust.yaml that the cluster's warnings advise, and returns a description of each.
+// patchPolicy adds downgrade_approvals to trust.yaml, increases its version, and returns a description of each edit.
 func (j *patchJob) patchPolicy(ctx context.Context) ([]string, error) {
-	steps, err := patchBotRules(j.tree, j.node.Rules)
-	if err == nil && j.addsDowngrades {
-		var more []string
-		more, err = patchDowngradeApprovals(j.tree)
-		steps = append(steps, more...)
-	}
+	steps, err := patchDowngradeApprovals(j.tree)
 	if err != nil || len(steps) == 0 {
 		return nil, err
 	}
 	raised, err := raiseTrustVersion(ctx, j.tree, j.clusters[0].policy)
-	return slices.Concat(steps, raised, []string{updateClientsStep}), err
+	return append(steps, raised...), err
 }
 
 // check returns an error if the patch changes more than the deployments of the chosen remedies, or the reach of previews.

@@ -16,7 +16,6 @@ func TestPatchAddsDowngradeApprovals(t *testing.T) {
 	m.Node.Warnings = []status.Warning{{Code: status.CodeDowngradeNeedsTeam}}
 	m.WantNoPatch("status --patch", "nothing to edit") // only the explicit request widens the policy
 	_, notes := m.ApplyPatch("status trust --patch")
-	wantParts(t, notes, updateClients)
 	m.SignPrinted(notes)
 	m.WantWaiting()
 	wantParts(t, m.Sh("git show origin/main:trust.yaml"), "rollback_approvals: 1", "downgrade_approvals: 1")

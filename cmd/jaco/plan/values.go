@@ -87,7 +87,9 @@ func (p *Result) addCloneDetails(ctx context.Context, global *cli.Flags, dir str
 		if isRepositoryRoot := top == head.Tree; isRepositoryRoot && !p.Against.IsZero() {
 			var node *rpc.Position
 			if !how.Offline {
-				node = cli.NodePosition(ctx, global)
+				if node, err = cli.NodePosition(ctx, global); err != nil {
+					return err
+				}
 			}
 			verifyCommits(ctx, repo, node, p.Plan, strict)
 			if err := p.addApprovals(ctx, repo, node, how); err != nil {

@@ -89,7 +89,7 @@ func clusterWithFirst(ctx context.Context, global *cli.Flags, environment string
 	if environment == "" {
 		return ""
 	}
-	node := cli.NodePosition(ctx, global)
+	node, _ := cli.NodePosition(ctx, global) // a backup stays readable beside a node of any version
 	if node == nil || slices.Index(node.Environments, environment) != 0 {
 		return ""
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/outcomes"
 )
 
 // convergedStatus returns the status of a cluster whose deployments are synced and healthy.
@@ -16,7 +17,7 @@ func convergedStatus() *status.Status {
 			Name: name, Revision: commitB, Target: commitB, Sync: status.AxisSynced, Health: status.HealthHealthy,
 		})
 	}
-	st.AddLegacyOutcomes()
+	outcomes.Derive(st)
 	return st
 }
 

@@ -3,7 +3,7 @@ package show
 import (
 	"fmt"
 	"io"
-	"sort"
+	"slices"
 	"strings"
 	"time"
 
@@ -215,6 +215,6 @@ func labels(m map[string]string) string {
 	for k, v := range m {
 		pairs = append(pairs, k+"="+v)
 	}
-	sort.Strings(pairs)
+	slices.Sort(pairs)
 	return strings.Join(pairs, ",")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/outcomes"
 )
 
 func TestStatusPrintsApprovalCommands(t *testing.T) {
@@ -20,7 +21,7 @@ func TestStatusPrintsApprovalCommands(t *testing.T) {
 		},
 		Deployments: []status.Deployment{{Name: "shop", Revision: "head", Target: "head", Sync: status.AxisSynced, Health: status.HealthHealthy}},
 	}
-	st.AddLegacyOutcomes()
+	outcomes.Derive(st)
 	var overview, sync strings.Builder
 	if err := renderStatus(&overview, st, false); err != nil {
 		t.Fatal(err)

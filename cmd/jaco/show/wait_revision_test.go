@@ -7,6 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/tests/harness/outcomes"
 )
 
 // acceptedCommits is a fake client whose CommitsSince returns fixed values.
@@ -56,7 +57,7 @@ func TestAwaitedRevision(t *testing.T) {
 				{Name: "blog", Sync: status.AxisHeld},
 				{Name: "shop", Revision: test.revision, Target: test.target, Sync: test.sync, Health: status.HealthHealthy},
 			}}
-			st.AddLegacyOutcomes()
+			outcomes.Derive(st)
 			st.Sync.Accepted, st.Sync.Head = test.accepted, commitC
 			if test.accepted == commitB {
 				st.Sync.Refused = []status.Refusal{{Head: commitC, Revision: commitC}}

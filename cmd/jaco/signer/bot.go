@@ -40,12 +40,6 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 	if err := policy.addBot(name, key, flags.bot); err != nil {
 		return err
 	}
-	node := cli.NodePosition(ctx, global)
-	if node != nil && len(policy.Changes) > 0 {
-		if err := policyedit.CheckImageGrants(node.Rules); err != nil {
-			return err
-		}
-	}
 	if _, err := policy.Apply(ctx, worktree.Edit{Changes: policy.Changes}); err != nil {
 		return err
 	}
@@ -53,12 +47,6 @@ func addBot(ctx context.Context, out io.Writer, global *cli.Flags, name, keyFile
 	report.PrintChanges(nil)
 	fmt.Fprintf(out, "\n%s may set the image tags of %s without an approval.\n", name, strings.Join(findSigner(policy.After, name).Images, ", "))
 	printSettings(out, policy.addedSettings)
-	if !slices.ContainsFunc(policy.Before.Signers, func(s signing.Signer) bool { return len(s.Images) > 0 }) {
-		fmt.Fprintln(out, "Releases of jaco before 0.7 cannot read this policy, so first update jaco in your pipelines and on your colleagues' computers.")
-	}
-	if node == nil {
-		fmt.Fprintln(out, "That needs JACO 0.7 or later on every node. No node was reachable to check this.")
-	}
 	if err := report.Sign("Add bot " + name); err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/readers"
-	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
@@ -23,7 +22,6 @@ import (
 type policyEdit struct {
 	*policyedit.Edit
 	addedSettings []scaffold.Setting
-	node          *rpc.Position // set by the commands that add a signer, if a node answers
 }
 
 func openPolicyEdit(ctx context.Context, global *cli.Flags, dir string) (*policyEdit, error) {
@@ -94,7 +92,7 @@ func (p *policyEdit) addEntry(name string, key signerKey, class signing.Class) (
 	p.Changes = append(p.Changes, file)
 	text, err := composeedit.AddSigner(p.Text, name, file.Path, class)
 	if err == nil {
-		text, p.addedSettings, err = addSettings(text, p.Before, class, p.node)
+		text, p.addedSettings, err = addSettings(text, p.Before, class)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("edit trust.yaml: %w", err)

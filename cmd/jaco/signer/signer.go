@@ -104,7 +104,6 @@ func addSigner(ctx context.Context, out io.Writer, global *cli.Flags, name, keyF
 	if err != nil {
 		return err
 	}
-	policy.node = cli.NodePosition(ctx, global)
 	if err := policy.add(name, key, flags.root); err != nil {
 		return err
 	}

@@ -30,10 +30,10 @@ func TestSettingsArriveWithTheSecondSigner(t *testing.T) {
 		script, flags string
 		want          []string
 	}{
-		"a colleague":      {want: []string{combine, rollback}},
-		"a bot":            {flags: "--bot shop", want: []string{combine, "!rollback_approvals"}},
-		"a chosen value":   {script: `$acombine_approvals: false`, want: []string{"!" + combine, rollback}},
-		"an older release": {script: `/^cloud_metadata/d; /^service_names/d`, want: []string{"!_approvals"}},
+		"a colleague":    {want: []string{combine, rollback}},
+		"a bot":          {flags: "--bot shop", want: []string{combine, "!rollback_approvals"}},
+		"a chosen value": {script: `$acombine_approvals: false`, want: []string{"!" + combine, rollback}},
+		"an old policy":  {script: `/^cloud_metadata/d; /^service_names/d`, want: []string{combine, rollback}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newSoleSigner(t, test.script)
@@ -55,7 +55,7 @@ func TestRemovedSettingsStayRemoved(t *testing.T) {
 	m.PushPolicy()
 	m.Edit("trust.yaml", "s/^version: 3/version: 4/; /^combine_approvals/d").Push()
 
-	wantParts(t, m.AddSigner("dave", ""), "first update jaco in your pipelines")
+	m.AddSigner("dave", "")
 	m.PushPolicy()
 	wantParts(t, m.Sh("cat trust.yaml"), "rollback_approvals: 1", "downgrade_approvals: 1", "!combine_approvals")
 	m.Edit("trust.yaml", "s/^version: 5/version: 6/; /^rollback_approvals/d; /^downgrade_approvals/d").Push()

@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/outcomes"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
@@ -56,11 +57,16 @@ type VerifyingNode struct {
 	Services     []status.Service // of every deployment
 }
 
+// nodeVersion is the version of a development build, which every jaco accepts.
+const nodeVersion = "devel"
+
 // Position implements rpc.Member.
 func (n *VerifyingNode) Position() rpc.Position {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
-	return rpc.Position{Position: n.At, Rules: cluster.RulesOf(cluster.FormatNewest), Branch: "main", ClusterID: teamClusterID}
+	return rpc.Position{
+		Position: n.At, Rules: signing.RulesNewest, Branch: "main", ClusterID: teamClusterID, Version: nodeVersion,
+	}
 }
 
 // UnitKey returns the key that a VerifyingNode has for a unit.
@@ -116,7 +122,7 @@ func (n *VerifyingNode) Status() *status.Status {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
 	st := &status.Status{
-		Cluster: status.Cluster{Environments: n.At.Environments, WarningDetails: n.Warnings},
+		Cluster: status.Cluster{Version: nodeVersion, Environments: n.At.Environments, WarningDetails: n.Warnings},
 		Sync:    status.Sync{Branch: "main", Head: n.Tip.String(), Accepted: n.At.Commit.String(), Signers: []string{"alice"}},
 	}
 	if n.FetchProblem != "" {
@@ -144,6 +150,7 @@ func (n *VerifyingNode) Status() *status.Status {
 		}
 		st.Deployments = append(st.Deployments, d)
 	}
+	outcomes.Derive(st)
 	st.Sync.Releases = diagnosis.ProposedReleases(st, n.releases)
 	for _, o := range n.Outdated {
 		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command}})
@@ -162,16 +169,6 @@ func (n *VerifyingNode) Status() *status.Status {
 		st.Sync.Pending = append(st.Sync.Pending, entry)
 	}
 	return st
-}
-
-// UpgradingNode belongs to a cluster that still has nodes of release 0.6.
-type UpgradingNode struct{ *VerifyingNode }
-
-// Position implements rpc.Member.
-func (n UpgradingNode) Position() rpc.Position {
-	position := n.VerifyingNode.Position()
-	position.Rules = signing.RulesRelease6
-	return position
 }
 
 // PlanningNode computes plans against the position that the verifier had reached when the node was started.
