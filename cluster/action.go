@@ -55,7 +55,12 @@ func (d *ActionDetails) hasActionDetails() bool {
 }
 
 // Action returns the action that the tag requests or approves, or "" for a run or backup tag.
-func (q *TagRequest) Action() signing.Action { return signing.ActionOf(q.Tag) }
+func (q *TagRequest) Action() signing.Action {
+	if a := signing.RequestKindOf(q.Tag).Action; a != signing.ActionRun && a != signing.ActionBackup {
+		return a
+	}
+	return ""
+}
 
 // Requests reports whether q is an accepted request for the action, as opposed to an approval.
 func (q *TagRequest) Requests(action signing.Action) bool {

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/signing/gitobject"
 )
 
 // TestOutcomeByFormat checks what the audit chain stores and shows for a refused command.
@@ -88,8 +88,8 @@ func TestApplyErrorsAreFrozen(t *testing.T) {
 		}
 	}
 	// checkObject wraps this error of another package.
-	if got, want := signing.ErrCollision.Error(), "object bytes look like a SHA-1 collision attack"; got != want {
-		t.Errorf("signing.ErrCollision is %q, want %q", got, want)
+	if got, want := gitobject.ErrCollision.Error(), "object bytes look like a SHA-1 collision attack"; got != want {
+		t.Errorf("gitobject.ErrCollision is %q, want %q", got, want)
 	}
 }
 

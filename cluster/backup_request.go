@@ -23,7 +23,7 @@ const (
 )
 
 // IsBackup reports whether the tag requests a backup instead of a job run.
-func (q *TagRequest) IsBackup() bool { return strings.HasPrefix(q.Tag, signing.BackupPrefix) }
+func (q *TagRequest) IsBackup() bool { return strings.HasPrefix(q.Tag, "backup/") }
 
 // checkNames validates the names in a request that was not refused.
 func (q *TagRequest) checkNames() error {

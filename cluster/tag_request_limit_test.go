@@ -3,8 +3,6 @@ package cluster
 import (
 	"testing"
 	"time"
-
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // TestForgottenTagStaysRefused checks that a tag cannot take effect after newer tags have displaced its
@@ -68,7 +66,7 @@ func TestRecoveryCancelsRunsAndBackups(t *testing.T) {
 			}
 		}
 		backup := asked(9, 0)
-		backup.Request.Tag, backup.Request.Job, backup.Request.Volumes = signing.BackupPrefix+"shop/1", "", []string{"data"}
+		backup.Request.Tag, backup.Request.Job, backup.Request.Volumes = "backup/shop/1", "", []string{"data"}
 		r.must(backup)
 		cancels[backup.Request.ID] = true
 		r.must(&RecordEvents{Events: []Event{{Type: EventRecovered, Node: "node-1", Epoch: 1}}})

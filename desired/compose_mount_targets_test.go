@@ -36,7 +36,7 @@ func TestMountsMergeByCleanedTarget(t *testing.T) {
 			if m := web.Container.Mounts; len(m) != 1 || m[0].Volume+":"+m[0].Target != test.want {
 				t.Errorf("got %+v, want %s", m, test.want)
 			}
-			old, err := CompileWith(folder, "shop", "deployments/shop", Options{Ungated: true, ExactMountTargets: true})
+			old, err := CompileWith(folder, "shop", "deployments/shop", Options{Ungated: true, Legacy: true})
 			if test.wasValid && (err != nil || old.Service("web").SpecHash != web.SpecHash) {
 				t.Errorf("the earlier rules give another result: %v", err)
 			}

@@ -157,11 +157,6 @@ func (d *Deployment) needDeclaration(privilege string) declaration {
 	return at
 }
 
-// ClaimsNames reports whether the deployment declares anything that Conflicts checks.
-func (d *Deployment) ClaimsNames() bool {
-	return len(d.exclusiveResources()) > 0 || len(d.mountedFolders()) > 0
-}
-
 // Terms holds the additional inputs of Conflicts.
 type Terms struct {
 	// Rank orders the new revisions. The lower rank wins a conflict, and ties are broken by name.
@@ -179,9 +174,6 @@ type Terms struct {
 	// ingress to some nodes, in which case services may publish the ingress's ports on the other
 	// nodes.
 	Cluster Cluster
-	// SeparateEnvironments refuses a published port that the ingress needs for another environment,
-	// and the reverse, even if the ingress is limited to some nodes.
-	SeparateEnvironments bool
 	// Trusts reports whether all signers of a deployment may also approve the owner of a port or domain. If they may
 	// not, the deployment needs a privilege to share that port or domain. If Trusts is nil, no privilege is needed.
 	Trusts func(owner, deployment string) bool

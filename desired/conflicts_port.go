@@ -72,7 +72,7 @@ func (c *conflictResolver) checkPortConflicts(name string, rep *report) {
 			// If two new revisions conflict, refuse the revision that ranks later. If the conflict
 			// is within one deployment, refuse the published port rather than the route.
 			first := other != name && c.compare(other, name) < 0 || other == name && what.kind == resourcePublishedPort
-			foreign := c.terms.SeparateEnvironments && c.environments[other] != c.environments[name]
+			foreign := c.environments[other] != c.environments[name]
 			if !holds || isNew && !has && !first || limited && !foreign {
 				continue
 			}

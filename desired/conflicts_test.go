@@ -1,7 +1,6 @@
 package desired
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -171,14 +170,4 @@ func runningAfter(active, next map[string]*Deployment, refused map[string]Proble
 		}
 	}
 	return out
-}
-
-func TestClaimsNames(t *testing.T) {
-	if routed("a").ClaimsNames() || !routed("a", "5432/tcp").ClaimsNames() || !routed("a", "a.example.com").ClaimsNames() {
-		t.Error("ClaimsNames must be true exactly for deployments with routes")
-	}
-	var problems Problems
-	if errors.As(error(Conflicts(setOf(routed("a", "1/tcp")), setOf(routed("b", "1/tcp")), Terms{})["b"]), &problems); len(problems) != 1 {
-		t.Errorf("%v", problems)
-	}
 }

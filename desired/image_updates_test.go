@@ -43,7 +43,7 @@ func TestImagesFileSetsOnlyTags(t *testing.T) {
 	if want := map[string]string{"TAG": "1.4.1"}; !cmp.Equal(container.Environment, want) {
 		t.Errorf("the environment is %v, want %v: the file may give tags only", container.Environment, want)
 	}
-	updates, err := ImageUpdates(updateFolder(files), "shop", "deployments/shop")
+	updates, err := ImageVariables(updateFolder(files), "shop", "deployments/shop", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func TestImageUpdatesWithoutTagYet(t *testing.T) {
 jobs:
   backup: {image: "tools/backup:${BACKUP}", x-jaco-update: {tag: "semver:2.x"}, triggers: {schedule: ["0 3 * * *"]}}
 `}
-	updates, err := ImageUpdates(updateFolder(files), "shop", "deployments/shop")
+	updates, err := ImageVariables(updateFolder(files), "shop", "deployments/shop", "")
 	if err != nil {
 		t.Fatal(err)
 	}

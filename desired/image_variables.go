@@ -200,7 +200,7 @@ type ImageSource struct {
 	Updated bool
 }
 
-// ImageSources returns the source of each service's image. See ImageUpdatesIn for the parameters.
+// ImageSources returns the source of each service's image. See ImageVariables for the parameters.
 func ImageSources(fsys fs.FS, name, prefix, environment string) (sources []ImageSource, err error) {
 	c := newCompilation(fsys, name, prefix).in(environment)
 	_, _, tree, err := c.read()

@@ -199,7 +199,11 @@ func (e sizedEntry) Mode() fs.FileMode          { return 0o644 }
 func (e sizedEntry) ModTime() time.Time         { return time.Time{} }
 func (e sizedEntry) Sys() any                   { return nil }
 
-func TestCheckFiles(t *testing.T) {
+func TestLimitsOfFiles(t *testing.T) {
+	checkFiles := func(fsys fs.FS, dir, prefix string) error {
+		_, err := measureFiles(fsys, dir, "", newReport(prefix))
+		return err
+	}
 	tests := []struct {
 		name string
 		fsys fs.FS
@@ -219,7 +223,7 @@ func TestCheckFiles(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			err := CheckFiles(test.fsys, ".", "deployments")
+			err := checkFiles(test.fsys, ".", "deployments")
 			if test.want == "" {
 				if err != nil {
 					t.Error(err)
@@ -229,11 +233,11 @@ func TestCheckFiles(t *testing.T) {
 			wantProblem(t, err, test.want)
 		})
 	}
-	if err := CheckFiles(fstest.MapFS{"deployments/shop/x": {Mode: fs.ModeSymlink}}, "deployments", "deployments"); err == nil ||
+	if err := checkFiles(fstest.MapFS{"deployments/shop/x": {Mode: fs.ModeSymlink}}, "deployments", "deployments"); err == nil ||
 		!strings.HasPrefix(err.Error(), "deployments/shop/x: ") {
 		t.Errorf("below a folder: %v", err)
 	}
-	if err := CheckFiles(fstest.MapFS{}, "gone", "gone"); err == nil || err.Error() != "gone: no such file" {
+	if err := checkFiles(fstest.MapFS{}, "gone", "gone"); err == nil || err.Error() != "gone: no such file" {
 		t.Errorf("a missing folder: %v", err)
 	}
 }

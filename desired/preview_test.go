@@ -98,7 +98,6 @@ func TestPreviewRefusals(t *testing.T) {
 		"":                                {Privileges: []string{PrivilegeEnvSecrets}},
 		"needs the privilege env-secrets": {},
 		"grants it the privilege metrics": {Privileges: []string{PrivilegeEnvSecrets, "metrics"}},
-		"when the upgrade is complete":    {Privileges: []string{PrivilegeEnvSecrets}, NoPreviews: true},
 	} {
 		if err := d.Gate(options); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("with %+v: got %v, want %q", options, err, want)
@@ -107,14 +106,14 @@ func TestPreviewRefusals(t *testing.T) {
 }
 
 func TestReachAndSchedules(t *testing.T) {
-	compile := func(overlay string, isOld bool) (*Deployment, error) {
+	compile := func(overlay string) (*Deployment, error) {
 		folder := files(
 			"compose.yaml", "services: {web: {image: web}}\njobs: {mail: {image: mail, triggers: {schedule: [{cron: '0 3 * * *'}]}}}",
 			"env/pr1/images.env", "JACO_PREVIEW=1-1",
 			"env/pr1/jaco.yaml", overlay)
-		return CompileWith(folder, "shop--pr1", "deployments/shop", Options{Environment: "pr1", NoReachOrSchedules: isOld})
+		return CompileWith(folder, "shop--pr1", "deployments/shop", Options{Environment: "pr1"})
 	}
-	plain, err := compile("preview: true", true)
+	plain, err := compile("preview: true")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +127,7 @@ func TestReachAndSchedules(t *testing.T) {
 		"preview: {reach: [ingress, lan]}":                   `reach[1]: "lan" is neither`,
 		"preview: {reach: ['fd00::/8']}":                     "only IPv4",
 	} {
-		d, err := compile(overlay, false)
+		d, err := compile(overlay)
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprint(d.NoSchedules, len(Diff(plain, d)))
@@ -138,9 +137,6 @@ func TestReachAndSchedules(t *testing.T) {
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%q: got %s, want %s", overlay, got, want)
-		}
-		if _, err := compile(overlay, true); d != nil && !strings.Contains(fmt.Sprint(err), needsUpgrade) {
-			t.Errorf("%q during an upgrade: %v", overlay, err)
 		}
 	}
 }

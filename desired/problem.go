@@ -103,7 +103,7 @@ type report struct {
 	onExpect func(name string, s yamlschema.Schema)
 }
 
-// refuseIfLegacy reports a setting that older nodes refuse, while the cluster may have such nodes.
+// refuseIfLegacy reports a setting that the releases before 0.4 refused, if Options.Legacy is set.
 func (r *report) refuseIfLegacy(line int, name string) {
 	if r.legacy {
 		r.addf(line, name, "%s", needsUpgrade)

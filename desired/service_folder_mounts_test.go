@@ -257,9 +257,6 @@ func TestDataIsNotHidden(t *testing.T) {
 		return d
 	}
 	data, files := compile(), compile("data/README", "what is here")
-	if !files.ClaimsNames() {
-		t.Error("ClaimsNames is false, so Conflicts would skip the deployment")
-	}
 	refused := Conflicts(setOf(data), setOf(files), Terms{})
 	if len(refused["shop"]) != 1 || !strings.Contains(refused["shop"].Error(), `"data" holds data in the volume folder-data`) {
 		t.Errorf("refused %v", refused)

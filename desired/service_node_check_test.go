@@ -83,10 +83,6 @@ func TestInvalidNodeCheck(t *testing.T) {
 		_, err := compileNodeCheck(check, checkedRoute+"{domain: b.test, service: web, port: 81}", Options{})
 		wantProblem(t, err, "compose.yaml:4", want)
 	}
-	_, err := compileNodeCheck("{port: 80}", "", Options{NoNodeChecks: true})
-	wantProblem(t, err, needsUpgrade)
-	_, err = compileNodeCheck("{port: 80, path: /, scheme: https}", "", Options{NoCheckTargets: true})
-	wantProblem(t, err, needsUpgrade)
 }
 
 // TestWildcardCheckKeepsItsHash guards the hash of 0.7.0, which used only the first route.

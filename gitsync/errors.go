@@ -45,10 +45,10 @@ var (
 // isDiskError reports whether err comes from a local file operation. It checks the error's type,
 // because network operations can also fail with "permission denied".
 func isDiskError(err error) bool {
-	var stored storeError
-	var path *fs.PathError
-	var link *os.LinkError
-	return errors.As(err, &stored) || errors.As(err, &path) || errors.As(err, &link)
+	_, isStore := errors.AsType[storeError](err)
+	_, isPath := errors.AsType[*fs.PathError](err)
+	_, isLink := errors.AsType[*os.LinkError](err)
+	return isStore || isPath || isLink
 }
 
 // OwnDisk reports whether a sync round failed because of this node's disk. In that case another

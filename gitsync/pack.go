@@ -87,8 +87,8 @@ func (e storeError) Unwrap() error { return e.err }
 // isLocalError reports whether err is a local limit or disk error. Such errors must not be reported
 // as failures of the server.
 func isLocalError(err error) bool {
-	var disk storeError
-	return errors.Is(err, ErrTooLarge) || errors.As(err, &disk)
+	_, isDisk := errors.AsType[storeError](err)
+	return errors.Is(err, ErrTooLarge) || isDisk
 }
 
 // storeWriter wraps write errors in storeError.

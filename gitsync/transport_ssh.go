@@ -69,8 +69,9 @@ func (d *sshDialer) hostKeys() (ssh.HostKeyCallback, []string, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("read known hosts: %w", err)
 	}
-	var mismatch *knownhosts.KeyError
-	if err := check(d.where.address(), &net.TCPAddr{IP: net.IPv4zero, Port: d.where.port}, d.signer.PublicKey()); !errors.As(err, &mismatch) {
+	err = check(d.where.address(), &net.TCPAddr{IP: net.IPv4zero, Port: d.where.port}, d.signer.PublicKey())
+	mismatch, found := errors.AsType[*knownhosts.KeyError](err)
+	if !found {
 		// The check above passes the client's key only to provoke a mismatch error, which lists the
 		// host's pinned keys. No mismatch means that the client's key is revoked or was pinned by
 		// mistake, so no list is available.
@@ -129,8 +130,7 @@ func (d *sshDialer) explainHostKey(err error, key ssh.PublicKey) error {
 	if err == nil {
 		return nil
 	}
-	var mismatch *knownhosts.KeyError
-	if errors.As(err, &mismatch) && len(mismatch.Want) == 0 {
+	if mismatch, found := errors.AsType[*knownhosts.KeyError](err); found && len(mismatch.Want) == 0 {
 		return fmt.Errorf("%w: %w: no key is pinned for host %s; %s", ErrUnreachable, ErrHostKey, d.where.host, d.where.keyscanAdvice())
 	}
 	return fmt.Errorf("%w: %w: host %s presented %s %s, which is not the pinned key; if the host has announced a new key, %s",

@@ -78,9 +78,9 @@ func (w *Webhook) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	}
 	d := newDelivery(secrets, r.Header)
 	_, err = io.Copy(d, http.MaxBytesReader(rw, r.Body, maxWebhookBody))
-	var exceeded *http.MaxBytesError
+	_, exceeded := errors.AsType[*http.MaxBytesError](err)
 	switch {
-	case errors.As(err, &exceeded):
+	case exceeded:
 		http.Error(rw, tooLarge, http.StatusRequestEntityTooLarge)
 		return
 	case err != nil:

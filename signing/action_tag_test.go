@@ -32,13 +32,12 @@ func TestSignedAction(t *testing.T) {
 		{"an altered service", bytes.Replace(good, []byte("/web/"), []byte("/sql/"), 1), "bad-signature"},
 		{"no service", r.tagData("bob", "exec/shop/1", tip, "seed"), "expected the name exec/DEPLOYMENT/SERVICE/NAME"},
 		{"an approval without a request", r.tagData("bob", "exec/shop/web/+2", tip, "seed"), "expected the name"},
-		{"a run tag", r.tagData("bob", "run/shop/web/1", tip, "seed"), "expected the name to start with"},
 		{"a tree", bytes.Replace(good, []byte("type commit"), []byte("type tree"), 1), "not to a commit"},
 	} {
-		a, err := ReadActionTag(tt.data)
+		a, err := readRequest(tt.data)
 		var need Requirement
 		if err == nil {
-			need, err = trust.SignedAction(a, r, "shop", folder, testNow)
+			need, err = trust.SignedRequest(a, r, "shop", folder, testNow)
 		}
 		got := fmt.Sprint(err)
 		if err == nil {
@@ -122,11 +121,11 @@ func TestSignedActionWithListedFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		signed := func(by string) (Requirement, error) {
-			a, err := ReadActionTag(f.tagData(by, "exec/shop@prod/web/1", f.tip, "seed"))
+			a, err := readRequest(f.tagData(by, "exec/shop@prod/web/1", f.tip, "seed"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			return trust.In("prod").SignedAction(a, f, "shop", tree, testNow)
+			return trust.In("prod").SignedRequest(a, f, "shop", tree, testNow)
 		}
 		if _, err := signed("carol"); err == nil || !strings.Contains(err.Error(), "carol may not sign exec tags") {
 			t.Errorf("%s: carol's command: error %v", what, err)

@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"errors"
 	"maps"
 	"regexp"
 	"slices"
@@ -178,7 +179,7 @@ func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, 
 	if err == nil && !unapproved {
 		contested, err = s.forkedFrom().contested(unit, state, shares)
 	}
-	_, tooOld := asRefusal(err)
+	_, tooOld := errors.AsType[*refusalError](err)
 	if err != nil && !tooOld {
 		return nil, err
 	}

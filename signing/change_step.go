@@ -2,6 +2,7 @@ package signing
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -194,7 +195,7 @@ func (s *step) author(c *Commit) (Approval, *voucher, error) {
 	if err == nil && mayOnlyMerge {
 		err = rv.checkForge(c, who)
 	}
-	refusal, refused := asRefusal(blame(c.ID, err))
+	refusal, refused := errors.AsType[*refusalError](blame(c.ID, err))
 	if !refused {
 		return who, nil, err
 	}
@@ -227,7 +228,7 @@ func (s *step) addProposedEdits() error {
 		return err
 	}
 	proposed, err := s.proposedEdits()
-	if _, refused := asRefusal(blame(s.commit.ID, err)); refused {
+	if _, refused := errors.AsType[*refusalError](blame(s.commit.ID, err)); refused {
 		merge.ignored = IgnoredUnknown
 		return nil
 	}

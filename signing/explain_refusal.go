@@ -9,12 +9,9 @@ import (
 
 // adviceFor returns instructions for resolving a refusal. Each sentence is on its own line,
 // followed by an indented command that can be run unchanged in a clone of the branch. The commands
-// only add commits and tags, because a protected branch cannot be rewritten. Under RulesChanges,
-// no command approves a change.
+// only add commits and tags, because a protected branch cannot be rewritten. No command approves
+// a change. The commands will be verified under the newest rules, so the advice is the same for all rules.
 func (rv *rangeVerifier) adviceFor(r *Refusal) string {
-	if !rv.rules.approvesChanges && r.Reason != ReasonTampered && r.Reason != ReasonRewritten {
-		return rv.legacyAdvice(r)
-	}
 	switch r.Reason {
 	case ReasonUnsigned, ReasonUnknownSigner, ReasonBadSignature, ReasonExpired, ReasonRevoked, ReasonMerge:
 		return remedy("To continue past all commits without a valid signature, run this "+rv.asRootSigner()+". It approves nothing: "+
@@ -77,10 +74,7 @@ func (rv *rangeVerifier) adviceForRewrite(r *Refusal) string {
 // reanchorEffect states what a reanchor to a commit does with the units that differ there.
 func (rv *rangeVerifier) reanchorEffect(target Hash) string {
 	units := rv.differingUnits(target)
-	switch {
-	case !rv.rules.approvesChanges:
-		return "until all nodes are upgraded, this approves every change, so review " + units
-	case units == "none":
+	if units == "none" {
 		return "this approves nothing"
 	}
 	return "this approves nothing, and these will wait for approval: " + units

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -329,24 +328,6 @@ func TestAdmittedCommitsWait(t *testing.T) {
 	vouched := b.add("", edits{blogFile: "3"})
 	b.add("alice", nil, vouchTrailer+": "+vouched.String())
 	b.want("blog=3 vault=1 vault?")
-}
-
-// TestAdviceDuringUpgrade runs the commands that the rules before RulesChanges print.
-func TestAdviceDuringUpgrade(t *testing.T) {
-	for by, message := range map[string]string{"": "Deploy-Target: main", "bob": "Deploy-Target: other"} {
-		r, from := started(t)
-		anchor := r.commit("alice", "Policy", edits{trustFile: r.trustText(2, "require_target: "+fmt.Sprint(by != ""))}, from.Commit)
-		from = r.verify(from, anchor).Position
-		tip := r.commit(by, "Two\n\n"+message, edits{blogFile: "2"}, anchor)
-		lines := commandLines(r.verify(from, tip).Refusal.Advice)
-		g := newGitClone(t, r, tip)
-		g.signAs("alice")
-		tip = g.shell(lines[0])
-		v, err := Verify(g, from, tip, Options{Now: testNow, Tags: g.tags()})
-		if err != nil || len(lines) != 1 || v.Position.Commit != tip || !slices.Equal(v.Approved, []string{"blog"}) {
-			t.Errorf("after %q: %+v, %v", lines, v, err)
-		}
-	}
 }
 
 // TestPendingCommandWorks runs Pending.Command for a deployment with the real git.

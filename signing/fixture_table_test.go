@@ -1,5 +1,7 @@
 package signing
 
+import "github.com/jaco-sh/jaco/signing/signature"
+
 import "slices"
 
 // fixture describes a commit in testdata/fixtures, with the expected results of this package and of
@@ -36,14 +38,14 @@ func agreedFixtures() []fixture {
 		{name: "stripped", want: ErrUnsigned, git: gitRefuses},
 		{name: "ssh-unknown", want: ErrUnknownKey, text: "ssh-ed25519 SHA256:", git: gitRefuses},
 		{name: "openpgp-unknown", want: ErrUnknownKey, text: "openpgp ", git: gitRefuses},
-		{name: "tampered-tree", want: ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
-		{name: "tampered-message", want: ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
-		{name: "tampered-author", want: ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
-		{name: "tampered-message-openpgp", want: ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
-		{name: "swapped-signature", want: ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
-		{name: "ssh-wrong-namespace", want: ErrBadSignature, text: "namespace \"file\"", git: gitRefuses},
+		{name: "tampered-tree", want: signature.ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
+		{name: "tampered-message", want: signature.ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
+		{name: "tampered-author", want: signature.ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
+		{name: "tampered-message-openpgp", want: signature.ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
+		{name: "swapped-signature", want: signature.ErrBadSignature, text: "the signature does not match the content", git: gitRefuses},
+		{name: "ssh-wrong-namespace", want: signature.ErrBadSignature, text: "namespace \"file\"", git: gitRefuses},
 		{name: "openpgp-revoked", want: ErrKeyRevoked, text: "contains a revocation", git: gitRefuses},
-		{name: "openpgp-two-packets", want: ErrBadSignature, text: "second signature", git: gitRefuses},
+		{name: "openpgp-two-packets", want: signature.ErrBadSignature, text: "second signature", git: gitRefuses},
 		{name: "short-tree-id", want: ErrMalformed, text: "header line 1", git: gitRefuses},
 	}
 }
@@ -54,12 +56,12 @@ func weakFixtures() []fixture {
 	return []fixture{
 		{name: "openpgp-expired", want: ErrKeyExpired, text: "2025-03-01", git: gitDiffers, why: present},
 		{name: "openpgp-backdated", want: ErrKeyExpired, text: "2025-03-01", git: gitDiffers, why: present},
-		{name: "openpgp-sha1", want: ErrBadSignature, text: "SHA-1", git: gitAccepts,
+		{name: "openpgp-sha1", want: signature.ErrBadSignature, text: "SHA-1", git: gitAccepts,
 			why: "collisions in SHA-1 are affordable, gpg takes it for data signatures"},
 		{name: "openpgp-rsa2048", want: ErrUnknownKey, text: "openpgp ", git: gitAccepts,
 			why: "RSA under 3072 bits is no key for us: ParseKeys refuses it, so no keyring holds it"},
-		{name: "openpgp-dsa", want: ErrBadSignature, text: "DSA", git: gitAccepts, why: "DSA is refused"},
-		{name: "openpgp-text", want: ErrBadSignature, text: "type 0x01", git: gitAccepts,
+		{name: "openpgp-dsa", want: signature.ErrBadSignature, text: "DSA", git: gitAccepts, why: "DSA is refused"},
+		{name: "openpgp-text", want: signature.ErrBadSignature, text: "type 0x01", git: gitAccepts,
 			why: "a text signature covers the payload with its line ends rewritten: other bytes than git's object"},
 	}
 }
@@ -69,27 +71,27 @@ func weakFixtures() []fixture {
 func malleableFixtures() []fixture {
 	const id = "the id could be changed without the key: "
 	return []fixture{
-		{name: "ssh-rewrapped", want: ErrBadSignature, text: "lines of 70", git: gitAccepts,
+		{name: "ssh-rewrapped", want: signature.ErrBadSignature, text: "lines of 70", git: gitAccepts,
 			why: id + "other line lengths in the armor"},
-		{name: "ssh-trailing-data", want: ErrBadSignature, text: "trailing data", git: gitAccepts,
+		{name: "ssh-trailing-data", want: signature.ErrBadSignature, text: "trailing data", git: gitAccepts,
 			why: id + "text behind the armor, which ssh-keygen ignores"},
-		{name: "ssh-trailing-newline", want: ErrBadSignature, text: "trailing data", git: gitAccepts,
+		{name: "ssh-trailing-newline", want: signature.ErrBadSignature, text: "trailing data", git: gitAccepts,
 			why: id + "an empty line behind the armor"},
-		{name: "ssh-two-blocks", want: ErrBadSignature, text: "more than one armored block", git: gitAccepts,
+		{name: "ssh-two-blocks", want: signature.ErrBadSignature, text: "more than one armored block", git: gitAccepts,
 			why: id + "ssh-keygen looks at the first block only"},
-		{name: "ssh-reserved", want: ErrBadSignature, text: "reserved field", git: gitAccepts,
+		{name: "ssh-reserved", want: signature.ErrBadSignature, text: "reserved field", git: gitAccepts,
 			why: id + "the reserved part is not signed"},
-		{name: "openpgp-comment", want: ErrBadSignature, text: "headers", git: gitAccepts,
+		{name: "openpgp-comment", want: signature.ErrBadSignature, text: "headers", git: gitAccepts,
 			why: id + "armor headers are not signed"},
-		{name: "openpgp-no-checksum", want: ErrBadSignature, text: "checksum", git: gitAccepts,
+		{name: "openpgp-no-checksum", want: signature.ErrBadSignature, text: "checksum", git: gitAccepts,
 			why: id + "the armor's checksum is optional for gpg"},
-		{name: "openpgp-new-header", want: ErrBadSignature, text: "packet header", git: gitAccepts,
+		{name: "openpgp-new-header", want: signature.ErrBadSignature, text: "packet header", git: gitAccepts,
 			why: id + "the packet header has two formats"},
-		{name: "openpgp-long-header", want: ErrBadSignature, text: "length is not canonical", git: gitAccepts,
+		{name: "openpgp-long-header", want: signature.ErrBadSignature, text: "length is not canonical", git: gitAccepts,
 			why: id + "the packet length has several forms"},
-		{name: "openpgp-unhashed", want: ErrBadSignature, text: "unsigned OpenPGP subpackets", git: gitAccepts,
+		{name: "openpgp-unhashed", want: signature.ErrBadSignature, text: "unsigned OpenPGP subpackets", git: gitAccepts,
 			why: id + "unhashed subpackets are not signed"},
-		{name: "openpgp-digest-tag", want: ErrBadSignature, text: "digest prefix", git: gitAccepts,
+		{name: "openpgp-digest-tag", want: signature.ErrBadSignature, text: "digest prefix", git: gitAccepts,
 			why: id + "gpg does not compare the two bytes of the digest in the packet"},
 		{name: "two-gpgsig-headers", want: ErrMalformed, text: "unexpected header \"gpgsig\"", git: gitAccepts,
 			why: "git joins both headers, and ssh-keygen looks at the first block only"},

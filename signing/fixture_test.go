@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/jaco-sh/jaco/signing/gitobject"
 )
 
 // fixtureNow is the time at which fixtures are verified. It is after every commit date and every
@@ -72,7 +74,7 @@ func TestFixtures(t *testing.T) {
 // verifyFixture does what a node does with a commit: it decodes it, verifies its signature and
 // reads its whole tree.
 func verifyFixture(data []byte, ring *Keyring, src Source) (Key, error) {
-	commit, err := DecodeCommit(data)
+	commit, err := gitobject.DecodeCommit(data)
 	if err != nil {
 		return Key{}, err
 	}
@@ -255,7 +257,7 @@ func (g *gitOracle) mustRun(t testing.TB, stdin []byte, name string, args ...str
 // fixtureSignature returns the payload and the signature of a fixture commit.
 func fixtureSignature(t testing.TB, name string) (payload, signature []byte) {
 	t.Helper()
-	commit, err := DecodeCommit(readFixture(t, "commits/"+name))
+	commit, err := gitobject.DecodeCommit(readFixture(t, "commits/"+name))
 	if err != nil {
 		t.Fatal(err)
 	}

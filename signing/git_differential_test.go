@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/signing/gitobject"
 )
 
 // The input of both fuzz targets is a random seed, from which they generate a batch of objects.
@@ -89,7 +91,7 @@ func FuzzGitSignatures(f *testing.F) {
 
 // verifyRaw decodes a commit and verifies its signature.
 func verifyRaw(ring *Keyring, data []byte) error {
-	c, err := DecodeCommit(data)
+	c, err := gitobject.DecodeCommit(data)
 	if err != nil {
 		return err
 	}
@@ -102,7 +104,7 @@ func decodeStrictly(o Object) error {
 	var err error
 	switch o.Type {
 	case CommitObject:
-		_, err = DecodeCommit(o.Data)
+		_, err = gitobject.DecodeCommit(o.Data)
 	case TagObject:
 		_, err = DecodeTag(o.Data)
 	case TreeObject:

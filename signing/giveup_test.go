@@ -131,8 +131,7 @@ func FuzzGiveUp(f *testing.F) {
 	})
 }
 
-// TestAlsoApproves checks that a signer counts only if they approved that exact file and may also
-// approve the other path.
+// TestAlsoApproves checks that a signer is eligible only if they may approve both paths.
 func TestAlsoApproves(t *testing.T) {
 	r, from := rooted(t, `  - {paths: ["deployments/old/**"], signers: [alice, bob], approvals: 2}`)
 	const file, old = "deployments/new/compose.yaml", "deployments/old/compose.yaml"
@@ -140,36 +139,10 @@ func TestAlsoApproves(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unitOf := func(tip Hash, tags ...Hash) Unit { return r.verifyTags(from, tip, tags...).Position.Units["new"] }
-	byCarol := r.commit("carol", "New", edits{file: "1"}, from.Commit)
-	byAlice := r.commit("alice", "New", edits{file: "1"}, from.Commit)
-	other := r.commit("alice", "New", edits{"deployments/new/x": "1"}, byCarol)
-	files := edits{file: "1"}
-	for i := range maxGroundPaths {
-		files[fmt.Sprintf("deployments/new/a%03d", i)] = "1"
+	if got := trust.AlsoApproves(old, file, testNow); got.Need != 2 || fmt.Sprint(got.Eligible) != "[alice bob]" {
+		t.Errorf("got %+v, want two of alice and bob", got)
 	}
-	many := r.commit("alice", "New", files, from.Commit)
-	later := r.verify(r.verify(from, many).Position, r.commit("carol", "More", edits{"deployments/new/x": "1"}, many))
-	for name, c := range map[string]struct {
-		unit Unit
-		have string
-	}{
-		"nobody":                         {Unit{}, "[]"},
-		"one of two":                     {unitOf(byAlice), "[alice]"},
-		"both, by a tag too":             {unitOf(byAlice, r.tag("bob", "approve/new/1", byAlice, "yes")), "[alice bob]"},
-		"with a hundred files before it": {unitOf(many), "[alice]"},
-		"and another one since":          {later.Position.Units["new"], "[alice]"},
-		"one who may not":                {unitOf(byCarol), "[]"},
-		"who signed another file":        {unitOf(other), "[]"},
-		"who approved another file":      {unitOf(other, r.tag("bob", "approve/new/2", other, "yes")), "[]"},
-		"a waiting unit's newest word":   {Unit{Vouched: []Vouch{{Path: file, Signers: from.Units["shop"].Signers}}}, "[]"},
-	} {
-		got := trust.AlsoApproves(old, file, c.unit, testNow)
-		if got.Need != 2 || fmt.Sprint(got.Eligible) != "[alice bob]" || fmt.Sprint(got.Have) != c.have || got.Met() != (c.have == "[alice bob]") {
-			t.Errorf("%s: %+v, want %s", name, got, c.have)
-		}
-	}
-	if got := trust.AlsoApproves("elsewhere/x", file, unitOf(byAlice), testNow); got.Met() || len(got.Eligible) > 0 {
+	if got := trust.AlsoApproves("elsewhere/x", file, testNow); got.Met() || len(got.Eligible) > 0 {
 		t.Errorf("a path without a rule: %+v", got)
 	}
 }

@@ -153,13 +153,6 @@ func (r *refusalError) Error() string { return string(r.reason) + ": " + r.detai
 
 func (r *refusalError) Unwrap() error { return r.cause }
 
-// asRefusal returns the refusalError that err wraps, if any.
-func asRefusal(err error) (*refusalError, bool) {
-	var r *refusalError
-	found := errors.As(err, &r)
-	return r, found
-}
-
 // refuse returns a refusalError that does not name a commit yet. The function "blame" adds the
 // commit.
 func refuse(reason Reason, format string, args ...any) error {
@@ -169,21 +162,21 @@ func refuse(reason Reason, format string, args ...any) error {
 // IsRevoked reports whether an error of Trust.SignerOf means that the key is revoked, or suspended until its
 // revocation is approved.
 func IsRevoked(err error) bool {
-	var r *refusalError
-	return errors.As(err, &r) && r.reason == ReasonRevoked
+	r, found := errors.AsType[*refusalError](err)
+	return found && r.reason == ReasonRevoked
 }
 
 // blame converts an error from reading or verifying a commit into a refusal of that commit. Two
 // kinds of errors are returned unchanged: a refusal that already names a commit, and an error that
 // is not a fault in the history, such as a missing object.
 func blame(commit Hash, err error) error {
-	var r *refusalError
+	r, isRefusal := errors.AsType[*refusalError](err)
 	switch {
 	case err == nil:
 		return nil
 	case isSourceError(err):
 		return err
-	case errors.As(err, &r):
+	case isRefusal:
 		if r.commit.IsZero() {
 			return &refusalError{commit: commit, reason: r.reason, detail: r.detail}
 		}
@@ -211,8 +204,8 @@ func (e *sourceError) Unwrap() error { return e.err }
 
 // isSourceError reports whether the error came from the Source.
 func isSourceError(err error) bool {
-	var source *sourceError
-	return errors.As(err, &source)
+	_, found := errors.AsType[*sourceError](err)
+	return found
 }
 
 // guardedSource wraps the errors of a Source in sourceError.

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 // grantBranch returns a branch on which ci has a grant for shop, and no rule names ci. Shop needs two people.
@@ -148,39 +146,6 @@ func TestGrantFields(t *testing.T) {
 	} {
 		if got := trust.In(c.environment).ApprovesAlone("ci", ImagesPath(c.deployment), testNow); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
-		}
-	}
-}
-
-func TestStaleBotRules(t *testing.T) {
-	const (
-		team    = `{paths: ["deployments/**"], signers: [alice, carol]}, `
-		prod    = `{paths: [deployments/shop/env/prod/images.env], `
-		receipt = `environments: [prod], verified_in: {environment: staging, for: 1m}`
-	)
-	stale := func(deployment string, replaceable bool, rules ...int) []StaleBotRule {
-		return []StaleBotRule{{
-			Deployment: deployment, Bots: []string{"ci"}, Extra: []string{"bob"}, Missing: []string{"carol"}, Rules: rules, Replaceable: replaceable,
-		}}
-	}
-	r := newTestRepo(t)
-	for rules, want := range map[string][]StaleBotRule{
-		prod + `signers: [ci, alice, carol]}`:                                                  nil,
-		prod + `signers: [ci]}`:                                                                nil,
-		prod + `signers: [ci, bob]}, {paths: ["deployments/shop/**"]}`:                         nil,
-		`{paths: ["deployments/*/images.env"], signers: [ci, bob]}`:                            nil,
-		prod + `signers: [ci, alice, bob]}`:                                                    stale("shop@prod", true, 1),
-		prod + `signers: [ci, alice]}, ` + prod + `signers: [ci, alice, bob]}`:                 stale("shop@prod", true, 1, 2),
-		prod + `signers: [ci, alice, bob], ` + receipt + `}`:                                   stale("shop@prod", false, 1),
-		`{paths: [deployments/a/images.env], signers: [ci, alice, bob]}`:                       stale("a", true, 1),
-		`{paths: [deployments/a/images.env], signers: [ci, alice, bob], environments: [prod]}`: stale("a", false, 1),
-	} {
-		trust, err := grantPolicy(r, "class: bot", team+rules)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(want, StaleBotRules(trust, testNow)); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", rules, diff)
 		}
 	}
 }

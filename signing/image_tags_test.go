@@ -106,9 +106,6 @@ func TestImageTagsKeepApprovers(t *testing.T) {
 	if s := policy().Judge("blog", unit); !s.Outdated {
 		t.Errorf("without image_tags_by: %+v", s)
 	}
-	if have := policy(blogTagsRule).AlsoApproves(shopFile, blogFile, unit, testNow).Have; !reflect.DeepEqual(have, []string{"alice", "bob"}) {
-		t.Errorf("approvers of the compose file: %v", have)
-	}
 	for _, name := range []string{"bob", "hub"} {
 		change := p.commit("alice", "Revoke", edits{"trust.yaml": p.proposingText(2, blogTagsRule, revoked(name))}, tip)
 		trust := policy(blogTagsRule, revoked(name))

@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"errors"
 	"maps"
 	"slices"
 )
@@ -176,7 +177,7 @@ func (s *legacyStep) loadForks(members []Hash) error {
 // If they cannot be examined, all of the merge's changes become proposed.
 func (s *legacyStep) trackMergedProposals(merge *Commit, brought []change) error {
 	err := s.trackSideBranch(merge)
-	if _, refused := asRefusal(blame(merge.ID, err)); refused {
+	if _, refused := errors.AsType[*refusalError](blame(merge.ID, err)); refused {
 		for _, c := range brought {
 			s.proposals.add(c, Approval{}, true)
 		}

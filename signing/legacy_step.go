@@ -2,6 +2,7 @@ package signing
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 )
@@ -88,7 +89,7 @@ func (s *legacyStep) verifyMember(id Hash) error {
 		return err
 	}
 	changes, err := s.changesOf(c, who)
-	if r, refused := asRefusal(err); refused && r.reason == ReasonMerge { // signed by a forge, but not a clean merge
+	if r, refused := errors.AsType[*refusalError](err); refused && r.reason == ReasonMerge { // signed by a forge, but not a clean merge
 		var failed error
 		if by, failed = s.voucherOf(id); failed != nil || by == nil {
 			return cmp.Or(failed, err)
@@ -341,7 +342,7 @@ func (v vouches) clone() vouches {
 // the voucher.
 func (s *legacyStep) signer(id Hash) (Approval, *voucher, error) {
 	who, err := s.verifier.signer(id)
-	if _, refused := asRefusal(err); !refused {
+	if _, refused := errors.AsType[*refusalError](err); !refused {
 		return who, nil, err
 	}
 	by, failed := s.voucherOf(id)
@@ -373,6 +374,6 @@ func (s *legacyStep) refusalOf(id Hash) *refusalError {
 	if err == nil {
 		err = refuse(ReasonMerge, "the commit is signed by a forge, but is not a clean merge")
 	}
-	r, _ := asRefusal(blame(id, err))
+	r, _ := errors.AsType[*refusalError](blame(id, err))
 	return r
 }

@@ -183,7 +183,7 @@ func TestTrustPending(t *testing.T) {
 	if diff := cmp.Diff(want, v.Pending); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if v.Refusal.Detail != want[0].Reason || !strings.Contains(v.Refusal.Advice, want[0].Command) {
+	if v.Refusal.Detail != want[0].Reason {
 		t.Errorf("refusal %+v", v.Refusal)
 	}
 }

@@ -180,7 +180,7 @@ func (h *history) nextPolicy(current *Trust, inForce, commit Hash, now time.Time
 		return nil, "", err
 	}
 	for _, c := range changes {
-		if r, refused := asRefusal(checkTrustFile(c)); refused {
+		if r, refused := errors.AsType[*refusalError](checkTrustFile(c)); refused {
 			return nil, r.detail, nil
 		}
 	}
@@ -247,7 +247,7 @@ func (h *history) policyOf(commit Hash) (*Trust, error) {
 		h.policy = &parsedPolicy{files: s.trustFiles()}
 		h.policy.trust, h.policy.err = loadTrust(h.src, c.Tree)
 		if h.policy.err == nil && h.checkPolicy != nil {
-			if r, refused := asRefusal(h.checkPolicy(h.policy.trust)); refused {
+			if r, refused := errors.AsType[*refusalError](h.checkPolicy(h.policy.trust)); refused {
 				h.policy.trust, h.policy.err = nil, errors.New(r.detail)
 			}
 		}

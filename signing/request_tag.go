@@ -137,7 +137,7 @@ func (r *RequestTag) parse(kind RequestKind) (err error) {
 func (t *Trust) TagSigner(tag *Tag, now time.Time) (string, error) {
 	t = t.suspending(nil) // a suspended root key may still approve a policy
 	who, err := t.signature(tag.Payload, tag.Signature, now)
-	if r, refused := asRefusal(err); refused && r.reason == ReasonExpired {
+	if r, refused := errors.AsType[*refusalError](err); refused && r.reason == ReasonExpired {
 		if then, errThen := t.signature(tag.Payload, tag.Signature, tag.Tagger.Time); errThen == nil {
 			return then.Signer, nil
 		}

@@ -41,7 +41,7 @@ func TestApprovalsOfADowngrade(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if RulesRelease7.Accepts(trust) != (trust.DowngradeApprovals == 0) {
+		if (RulesRelease7.checkPolicy(trust) == nil) != (trust.DowngradeApprovals == 0) {
 			t.Errorf("%q: the earlier rules must refuse only the new field", fields)
 		}
 		for name, need := range map[string]int{"rollback/shop/1": want.rollback,

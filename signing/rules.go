@@ -48,7 +48,7 @@ type ruleSet struct {
 	exactMerges     bool
 
 	// approvesChanges is set if the procedure approves changes, and not the resulting files. Reviews
-	// and advice describe the procedure accordingly.
+	// describe the procedure accordingly.
 	approvesChanges bool
 	// tracksPulls sets Position.Pulled.
 	tracksPulls bool
@@ -135,7 +135,7 @@ type procedure interface {
 }
 
 // checkPolicy returns an error if the policy has a field that releases with older rules refuse.
-// Accepting such a policy during an upgrade would make the nodes disagree.
+// A history that was verified under those rules must keep that verdict.
 func (r Rules) checkPolicy(t *Trust) error {
 	switch {
 	case t.DowngradeApprovals > 0 && r < RulesRelease8:
@@ -151,9 +151,6 @@ func (r Rules) checkPolicy(t *Trust) error {
 	}
 	return nil
 }
-
-// Accepts reports whether a cluster with these rules knows every field of a policy.
-func (r Rules) Accepts(t *Trust) bool { return r.checkPolicy(t) == nil }
 
 func errNewField(name string) error {
 	return refuse(ReasonTrust, "trust.yaml: the field %s needs a newer version of JACO on every node: finish the upgrade first", name)

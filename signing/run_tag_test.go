@@ -19,6 +19,15 @@ func runTagRepo(tb testing.TB) (r *testRepo, trust *Trust, tip, folder Hash) {
 	return r, trust, from.Commit, from.Units["shop"].Tree
 }
 
+// readRequest decodes a request tag, and fails unless it is well-formed.
+func readRequest(data []byte) (*RequestTag, error) {
+	r, err := DecodeRequestTag(data)
+	if err != nil {
+		return nil, err
+	}
+	return r, r.Malformed
+}
+
 // TestSignedRun checks that a run needs one signature by an approver of the compose file, even
 // though a change to shop needs two.
 func TestSignedRun(t *testing.T) {
@@ -44,13 +53,14 @@ func TestSignedRun(t *testing.T) {
 		{"too much", r.tagData("bob", name, tip, strings.Repeat("why\n", MaxApprovalTag/4)), "the limit is 16384"},
 	} {
 		t.Run(tt.what, func(t *testing.T) {
-			signer := ""
-			run, err := ReadRunTag(tt.data)
+			var signed Requirement
+			run, err := readRequest(tt.data)
 			if err == nil {
-				signer, err = trust.SignedRun(run, r, folder, testNow)
+				signed, err = trust.SignedRequest(run, r, "shop", folder, testNow)
 			}
+			signer := strings.Join(signed.Have, " ")
 			switch {
-			case tt.want == "" && (err != nil || signer != "bob" || run.Deployment != "shop" || run.Job != "report" || run.Commit != tip || run.Time.IsZero()):
+			case tt.want == "" && (err != nil || signer != "bob" || run.Deployment != "shop" || run.Service != "report" || run.Commit != tip || run.Time.IsZero()):
 				t.Errorf("%s asks for %+v: %v", signer, run, err)
 			case tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)):
 				t.Errorf("error %v, want %q", err, tt.want)
@@ -65,7 +75,7 @@ func TestRunTagID(t *testing.T) {
 	first := r.tagData("bob", "run/shop/report/1", tip, "why")
 	payload, _, _ := bytes.Cut(first, []byte("-----BEGIN"))
 	read := func(data []byte) [32]byte {
-		run, err := ReadRunTag(data)
+		run, err := readRequest(data)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -91,18 +101,20 @@ func FuzzRunTag(f *testing.F) {
 	f.Add(signed)
 	f.Add(bytes.Replace(signed, []byte("object "), []byte("object 0"), 1))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		run, err := ReadRunTag(data)
+		run, err := readRequest(data)
 		if err != nil {
 			if !errors.Is(err, ErrMalformed) {
 				t.Fatalf("error %v", err)
 			}
 			return
 		}
-		if !strings.HasPrefix(run.Name, "run/"+run.Deployment+"/"+run.Job+"/") || strings.Contains(run.Deployment+run.Job, "/") ||
-			run.Deployment == "" || run.Job == "" || run.Time.Before(time.Unix(0, 0)) {
+		hasItsName := strings.HasPrefix(run.Name, "run/"+run.Deployment+"/"+run.Service+"/")
+		hasParts := run.Deployment != "" && run.Service != "" && !strings.Contains(run.Deployment+run.Service, "/")
+		isValid := hasItsName && hasParts && !run.Time.Before(time.Unix(0, 0))
+		if run.Action == ActionRun && !isValid {
 			t.Fatalf("read %+v", run)
 		}
-		if _, err := trust.SignedRun(run, r, folder, testNow); err == nil && !bytes.HasPrefix(data, payload) {
+		if _, err := trust.SignedRequest(run, r, "shop", folder, testNow); err == nil && !bytes.HasPrefix(data, payload) {
 			t.Fatalf("taken without bob's signature:\n%s", data)
 		}
 	})
@@ -116,20 +128,16 @@ func TestSignedBackupTag(t *testing.T) {
 		{"", "backup/shop/monday", "no signature found"},
 		{"ci", "backup/shop/monday", "may not sign backup tags, because that requires permission to approve deployments/shop/compose.yaml (allowed signers: alice, bob, carol)"},
 		{"bob", "backup/shop", "expected the name backup/DEPLOYMENT/NAME"},
-		{"bob", "run/shop/report/1", "expected the name to start with one of [backup]"},
 	} {
-		tag, err := ReadBackupTag(r.tagData(tt.signer, tt.name, tip, "why"))
+		tag, err := readRequest(r.tagData(tt.signer, tt.name, tip, "why"))
 		if err == nil {
-			_, err = trust.SignedRun(tag, r, folder, testNow)
+			_, err = trust.SignedRequest(tag, r, "shop", folder, testNow)
 		}
 		switch {
-		case tt.want == "" && (err != nil || tag.Deployment != "shop" || tag.Job != ""):
+		case tt.want == "" && (err != nil || tag.Deployment != "shop" || tag.Service != ""):
 			t.Errorf("%s: %+v, %v", tt.name, tag, err)
 		case tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)):
 			t.Errorf("%s by %q: got %v, want %q", tt.name, tt.signer, err, tt.want)
 		}
-	}
-	if _, err := ReadRunTag(r.tagData("bob", "backup/shop/report/1", tip, "why")); err == nil {
-		t.Error("a backup tag is accepted as a run tag")
 	}
 }

@@ -83,13 +83,13 @@ func (c *comparison) walkFolder(at pathVersions, visit func(path string, version
 // folderFault converts an error that affects only one deployment folder to a blockCause. It returns
 // the zero blockCause for nil and for all other errors.
 func folderFault(err error) blockCause {
-	var fault *folderError
-	var refusal *refusalError
+	fault, isFault := errors.AsType[*folderError](err)
+	_, isRefusal := errors.AsType[*refusalError](err)
 	switch {
 	case err == nil || isSourceError(err):
-	case errors.As(err, &fault):
+	case isFault:
 		return blockCause{kind: fault.kind}
-	case errors.As(err, &refusal):
+	case isRefusal:
 	case errors.Is(err, ErrMalformed) && !errors.Is(err, ErrTampered):
 		return blockCause{kind: blockMalformedTree, detail: err.Error()}
 	}

@@ -131,29 +131,13 @@ func (t *Trust) OnlyDeparted(name string, u Unit) bool {
 	})
 }
 
-// AlsoApproves checks whether the signers who approved one path could also have approved a second
-// path. The parameter "path" is the approved path, in unit u, and the parameter "other" is the
-// second path. In the result:
-//   - Need is the threshold of the second path.
-//   - Eligible lists the signers who may approve both paths.
-//   - Have lists the signers who approved the current content of the first path and may approve the
-//     second. It is empty if the first path is not in u.Grounds.
-func (t *Trust) AlsoApproves(other, path string, u Unit, now time.Time) Requirement {
+// AlsoApproves returns the signers who may approve both paths, as Eligible. Need is the threshold of the path "other".
+func (t *Trust) AlsoApproves(other, path string, now time.Time) Requirement {
 	r := Requirement{Need: t.needed(other), Paths: []string{path}}
 	for _, name := range t.approvers(other, now) {
 		if t.mayApprove(path, name) {
 			r.Eligible = append(r.Eligible, name)
 		}
-	}
-	for _, g := range u.Grounds {
-		if !slices.Contains(g.Paths, path) {
-			continue
-		}
-		approvals := g.Approvals
-		if len(approvals) == 0 {
-			approvals = approvalsOf(u.Signers, g.Signers)
-		}
-		r.Have = signerNames(t.validApprovals(other, approvals))
 	}
 	return r
 }

@@ -82,13 +82,13 @@ func TestTrustSettings(t *testing.T) {
 		!trust.ImagesPinned || trust.MaxAge != 72*time.Hour {
 		t.Errorf("settings: %+v", trust)
 	}
-	if got := trust.Privileges("backup"); !slices.Equal(got, []string{"bind:/srv/backup", "privileged"}) {
+	if got := trust.FolderPrivileges("backup", "backup"); !slices.Equal(got, []string{"bind:/srv/backup", "privileged"}) {
 		t.Errorf("backup: %q", got)
 	}
-	if got := trust.Privileges("web"); len(got) != 14 || !slices.IsSorted(got) {
+	if got := trust.FolderPrivileges("web", "web"); len(got) != 14 || !slices.IsSorted(got) {
 		t.Errorf("web: %q", got)
 	}
-	if got := trust.Privileges("shop"); got != nil {
+	if got := trust.FolderPrivileges("shop", "shop"); got != nil {
 		t.Errorf("shop: %q", got)
 	}
 	if s := trust.signer("bob"); s.Keys[0].Fingerprint != r.fingerprint("bob") {
@@ -102,7 +102,7 @@ func TestTrustSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	if least.RootThreshold != 1 || least.FirstParent || least.MergesApprove || least.RequireTarget ||
-		least.ImagesPinned || least.MaxAge != 0 || least.Privileges("backup") != nil {
+		least.ImagesPinned || least.MaxAge != 0 || least.FolderPrivileges("backup", "backup") != nil {
 		t.Errorf("defaults: %+v", least)
 	}
 }
@@ -323,7 +323,7 @@ func TestPrivilegesOfAll(t *testing.T) {
 	for name, want := range map[string][]string{
 		"shop": {"bind:/srv/shop", "privileged"}, "backup": {"bind:/srv/backup", "privileged"},
 	} {
-		if got := trust.Privileges(name); !slices.Equal(got, want) {
+		if got := trust.FolderPrivileges(name, name); !slices.Equal(got, want) {
 			t.Errorf("%s has %q, want %q", name, got, want)
 		}
 	}

@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"errors"
 	"strings"
 )
 
@@ -177,7 +178,7 @@ func (rv *rangeVerifier) sideCommits(m mainlineMerge) ([]Hash, error) {
 		return members, nil
 	}
 	members, err := rv.history.newCommits(m.id, rv.opts.MaxStep-1, m.line...)
-	if _, refused := asRefusal(err); refused {
+	if _, refused := errors.AsType[*refusalError](err); refused {
 		members, err = nil, nil
 	}
 	if err == nil && len(m.line) == 1 {

@@ -43,7 +43,7 @@ func Verify(src Source, from Position, tip Hash, opts Options) (*Verdict, error)
 				return rv.finish(Hash{}, nil)
 			}
 		}
-		r, refused := asRefusal(err)
+		r, refused := errors.AsType[*refusalError](err)
 		if !refused {
 			return nil, err
 		}
@@ -69,7 +69,7 @@ func (rv *rangeVerifier) walk(line []Hash) (at Hash, err error) {
 			break
 		}
 	}
-	if _, refused := asRefusal(err); err != nil && !refused {
+	if _, refused := errors.AsType[*refusalError](err); err != nil && !refused {
 		return at, err
 	}
 	if rv.trustHold != nil {
@@ -210,7 +210,7 @@ func (rv *rangeVerifier) signer(id Hash) (Approval, error) {
 // any. The parameter "chain" is the mainline commit at which the walk stopped. If chain is zero,
 // Refusal.Chain is set to the refused commit.
 func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
-	if _, refused := asRefusal(stopped); stopped != nil && !refused {
+	if _, refused := errors.AsType[*refusalError](stopped); stopped != nil && !refused {
 		return nil, stopped
 	}
 	maps.DeleteFunc(rv.counted, func(tag countedTag, _ bool) bool { return rv.tags.unreadable[tag.id] })
@@ -238,7 +238,7 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 		}
 	}
 	v.GiveUps, v.GiveUpProblems = rv.giveUps.filter(v.Commits)
-	if r, refused := asRefusal(stopped); refused {
+	if r, refused := errors.AsType[*refusalError](stopped); refused {
 		v.Refusal = &Refusal{Commit: r.commit, Chain: cmp.Or(chain, r.commit), Reason: r.reason, Detail: r.detail}
 	}
 	rv.explain(v)

@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -147,7 +148,7 @@ func (rv *rangeVerifier) confirmVoucher(id Hash) {
 func (rv *rangeVerifier) rollBackVouched(stopped error) (Hash, error) {
 	p := rv.vouchHold
 	detail := p.refusal.detail
-	if r, refused := asRefusal(stopped); refused {
+	if r, refused := errors.AsType[*refusalError](stopped); refused {
 		detail = fmt.Sprintf("%s; a later commit vouches for it, but verification stops at commit %s: %s", detail, r.commit.Short(), r.detail)
 	}
 	awaits := rv.awaits

@@ -15,8 +15,8 @@ import (
 // carries a copy of its command, so an unlimited list would make the status grow quadratically.
 const maxPruneNames = 100
 
-// holdRemovals implements PruneGuard under signing.RulesChanges. It rewrites the verdict so that
-// each excessive removal waits, while the rest of the commits takes effect.
+// holdRemovals rewrites the verdict so that each excessive removal waits, while the rest of the
+// commits takes effect.
 //
 // signing.Verify treats a waiting removal as done, so every verdict shows the removal again. It
 // stays on hold until a root signer confirms it or the folder returns, even if fewer removals

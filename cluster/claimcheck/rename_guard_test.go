@@ -117,7 +117,7 @@ func TestRenamingWithEnvironments(t *testing.T) {
 		{[]string{"a--staging:1 data", "b--staging:1 data"}, []string{"a--qa:2 data", "b--qa:2 data"}, []string{"a--qa a--staging", "b--qa b--staging"}},
 		{[]string{"old:1 data", "old--staging:2 data"}, []string{"new:3 data", "new--qa:4 data"}, []string{"new old", "new--qa old--staging"}},
 	} {
-		r := Renaming{Rules: signing.RulesNewest, Environments: []string{"prod", "staging", "qa"}}
+		r := Renaming{Environments: []string{"prod", "staging", "qa"}}
 		var old, next map[string]*desired.Deployment
 		r.Before, old = fleetOf(c.before...)
 		r.After, next = fleetOf(c.after...)
@@ -149,7 +149,7 @@ func TestHeldRenameKeepsPrunedVolume(t *testing.T) {
 		"at another path": {"", "/cache", false},
 	} {
 		r := Renaming{
-			Rules: signing.RulesNewest, Old: mounting(desired.Volume{Name: "data", Prune: true}, "/data"),
+			Old: mounting(desired.Volume{Name: "data", Prune: true}, "/data"),
 			New: mounting(desired.Volume{Name: "files", From: test.from}, test.path),
 		}
 		if got := r.Keeps(nil, "shop", "data"); got != test.keeps {

@@ -127,7 +127,7 @@ func (f *Forecast) checkDeployment(p *signing.Prediction, trust *signing.Trust, 
 	if unit == signing.ClusterUnit || u.Tree.IsZero() {
 		return nil
 	}
-	options := claimcheck.CompileOptions(f.Options.Rules, trust, at, unit)
+	options := claimcheck.CompileOptions(trust, at, unit)
 	_, err := claimcheck.Compile(signing.NewTreeFS(p.Source, u.Tree), unit, u, options)
 	return err
 }

@@ -111,7 +111,7 @@ func (f releaseFinder) approval(id signing.Hash) (_ ReleaseApproval, found bool)
 	}
 	signer, errTag := f.trust.TagSigner(tag, tag.Tagger.Time)
 	author, errCommit := f.trust.SignerOf(commit, tag.Tagger.Time)
-	mayApprove := slices.Contains(f.trust.In(environment).AlsoApproves(file, file, signing.Unit{}, tag.Tagger.Time).Eligible, signer)
+	mayApprove := slices.Contains(f.trust.In(environment).AlsoApproves(file, file, tag.Tagger.Time).Eligible, signer)
 	isOwnCommit := errTag == nil && errCommit == nil && author.Signer == signer
 	a.Signer = signer
 	a.NewTags = newTags(before, a.Images)

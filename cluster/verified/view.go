@@ -43,8 +43,6 @@ type View struct {
 	TrustUnreadable bool
 	// ImageTagRules lists the rules of trust.yaml that let a forge change image tags.
 	ImageTagRules []signing.ImageTagRule
-	// StaleBotRules lists the bot rules of trust.yaml whose list of people is out of date.
-	StaleBotRules []signing.StaleBotRule
 	// DowngradesNeedTeam lists the deployments that only several signers can downgrade, because trust.yaml does not say
 	// how many are enough. It is sorted.
 	DowngradesNeedTeam []string

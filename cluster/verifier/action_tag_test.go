@@ -27,7 +27,7 @@ func (b *bench) actionTag(key *rig.Key, name, message string, of signing.Hash) [
 
 // recordOf returns the record that a leader would write for a tag, without verifying the tag.
 func (b *bench) recordOf(signer string, content []byte, revision signing.Hash, approves cluster.RunID) cluster.TagRequest {
-	tag := rig.Must[*signing.ActionTag](b.t)(signing.ReadActionTag(content))
+	tag := rig.Must[*signing.RequestTag](b.t)(signing.DecodeRequestTag(content))
 	return cluster.TagRequest{
 		ID: tag.ID, Tag: tag.Name, Deployment: tag.Deployment, Signer: signer, SignedAt: tag.Time, Content: content,
 		ActionDetails: cluster.ActionDetails{Service: tag.Service, Revision: revision, Command: tag.Command.Line, Timeout: tag.Command.Timeout, Need: 1, Approves: approves},
@@ -131,7 +131,7 @@ func TestVerifyActionNames(t *testing.T) {
 		"restart/shop@prod/web/1": {accepted, "is not a deployment of this cluster"},
 		"exec/shop/web/1":         {newer, "tag an accepted commit"},
 	} {
-		tag := rig.Must[*signing.ActionTag](t)(signing.ReadActionTag(b.actionTag(b.alice, name, "true", tt.of)))
+		tag := rig.Must[*signing.RequestTag](t)(signing.DecodeRequestTag(b.actionTag(b.alice, name, "true", tt.of)))
 		if _, err := b.signerOf(tag); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: error %v, want %q", name, err, tt.want)
 		}
@@ -159,7 +159,7 @@ func TestVerifyActionInEnvironments(t *testing.T) {
 		"exec/shop/web/1":          {b.alice, "name one in the tag, such as shop@prod", signing.Hash{}},
 		"exec/shop--staging/web/1": {b.mallory, "name one in the tag, such as shop@staging", signing.Hash{}},
 	} {
-		tag := rig.Must[*signing.ActionTag](t)(signing.ReadActionTag(b.actionTag(tt.key, name, "true", head)))
+		tag := rig.Must[*signing.RequestTag](t)(signing.DecodeRequestTag(b.actionTag(tt.key, name, "true", head)))
 		got, tagged, err := b.VerifyTag(tag)
 		if tt.revision.IsZero() {
 			if err == nil || !strings.Contains(err.Error(), tt.want) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/signing/gitobject"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -38,7 +39,7 @@ func TestLaterCommitsDoNotCompileABrokenRevisionAgain(t *testing.T) {
 	if e.Units["shop"].Invalid == nil || e.Units["blog"].Active == nil {
 		t.Fatalf("units %+v", e.Units)
 	}
-	if slices.ContainsFunc(recorder.Reads(), func(r signing.Read) bool { return r.Size > 50<<10 }) {
+	if slices.ContainsFunc(recorder.Reads(), func(r gitobject.Read) bool { return r.Size > 50<<10 }) {
 		t.Error("the compose file of shop was read again")
 	}
 }
@@ -76,7 +77,7 @@ func TestLaterCommitsDoNotCompileAConflictingRevisionAgain(t *testing.T) {
 	if e := rig.Must[*Evaluation](t)(b.Evaluate(recorder, tip, nil)); e.Units["test"].Active == nil {
 		t.Fatalf("the route was released, but test is %+v", e.Units["test"].Invalid)
 	}
-	if slices.ContainsFunc(recorder.Reads(), func(r signing.Read) bool { return r.Size > 50<<10 }) {
+	if slices.ContainsFunc(recorder.Reads(), func(r gitobject.Read) bool { return r.Size > 50<<10 }) {
 		t.Error("the .env file of test was read again")
 	}
 }

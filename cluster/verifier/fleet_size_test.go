@@ -27,9 +27,9 @@ func TestFleetOver16MiBNeedsNewRules(t *testing.T) {
 	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease2})
 	e := rig.Must[*Evaluation](t)(b.Evaluate(b.objects, tip, nil))
 	if r := e.Verdict.Refusal; r == nil || r.Reason != signing.ReasonTooLarge || e.Moved() {
-		t.Fatalf("an older node would refuse this claim, but the refusal is %+v", r)
+		t.Fatalf("the rules of release 0.2 accept the claim; the refusal is %+v", r)
 	}
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease3})
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatNewest})
 	b.claim(tip, nil)
 	if view := b.View(); b.image("blog") == "" || b.image("shop") == "" || view.FleetSize().Bytes <= cluster.MaxContentBytes {
 		t.Errorf("refusal %+v, size %+v", view.Refusal, view.FleetSize())

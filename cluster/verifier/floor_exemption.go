@@ -2,7 +2,6 @@ package verifier
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -72,26 +71,4 @@ func (x *floorExemptions) content(name string, commit signing.Hash) signing.Hash
 	pin := x.after[name].Active
 	tree, _ := signing.ContentAt(x.src, commit, cmp.Or(pin.Folder, name), pin.Environment)
 	return tree
-}
-
-// raiseRules makes the record apply at least the given rules. Floors from before signing.RulesRelease5
-// then stop forbidding the revisions that the branch still has.
-func (r *Record) raiseRules(rules signing.Rules) {
-	if r.Rules < signing.RulesRelease5 && rules >= signing.RulesRelease5 {
-		r.exemptCurrentRevisions()
-	}
-	r.Rules = max(r.Rules, rules)
-}
-
-func (r *Record) exemptCurrentRevisions() {
-	floors := map[string]UnitFloor{}
-	maps.Copy(floors, r.UnitFloors)
-	for name, unit := range r.Units {
-		floor, branch := r.floorOf(name), r.Position.Units[name]
-		onBranch := unit.Active.holds(branch) && branch.Since.IsZero() && branch.Blocked == nil
-		if onBranch && floor.isAbove(unit.Active) {
-			floors[name] = UnitFloor{Active: &Floor{Claim: unit.Active.Claim, Commit: floor.Commit}, Waiting: floors[name].Waiting}
-			r.UnitFloors = floors
-		}
-	}
 }

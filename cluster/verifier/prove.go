@@ -105,7 +105,7 @@ func (p *prover) fromClaim(claim cluster.Claim, position signing.Position) (*Pro
 // compilesUnderAnyRules tries each version of the rules that gives other spec hashes. A revision may have been
 // activated by a later claim than the claim that approved it, so the rules of that claim do not decide.
 func (p *prover) compilesUnderAnyRules(key contentKey) (bool, error) {
-	for _, rules := range []signing.Rules{signing.RulesRelease8, signing.RulesChanges, signing.RulesWholeFile} {
+	for _, rules := range specHashRules() {
 		if matches, err := p.compilesToSpec(key.keeping(rules, p.kept)); matches || err != nil {
 			return matches, err
 		}

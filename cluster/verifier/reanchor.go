@@ -100,7 +100,7 @@ func (v *Verifier) moveAnchor(order reanchorRequest) (*signing.Trust, error) {
 	record.Owners = nextOwners(v.owners(&record), trust, v.config.State.Read().Index())
 	record.Position, record.Digest, record.TrustVersion, record.MaxAge = position, digest, trust.Version, trust.MaxAge
 	record.Signers, record.Pending = nil, nil
-	record.Units = recomputeStandings(record.Units, trust, position, record.Rules, v.cache(nil).deployment)
+	record.Units = recomputeStandings(record.Units, trust, position, v.cache(nil).deployment)
 	record.Reanchors = append(record.Reanchors[:len(record.Reanchors):len(record.Reanchors)], moved)
 	// Verify the claims since the last accepted claim again. They may have been refused because
 	// they belong to the rewritten history.

@@ -98,15 +98,12 @@ func TestSectionsAfterUpgrade(t *testing.T) {
 	old := b.commit(bob, clusterFile("a", "v1"))
 	b.claimWithEvidence(old)
 	b.wantCluster("a", "v1")
-	if w := strings.Join(b.status().Cluster.Warnings, "\n"); !strings.Contains(w, "can also change its upgrade and backup sections") {
-		t.Errorf("warnings before the format is raised: %q", w)
-	}
 	early := b.join(t, rig.Must[[]byte](t)(b.Checkpoint(b.state.Read())))
 
 	b.raiseFormat()
 	b.wantCluster("a", "v1")
 	w := strings.Join(b.status().Cluster.Warnings, "\n")
-	if !strings.Contains(w, "cluster.yaml needs a new approval") || !strings.Contains(w, "jaco audit review cluster --sign") || strings.Contains(w, "can also change") {
+	if !strings.Contains(w, "cluster.yaml needs a new approval") || !strings.Contains(w, "jaco audit review cluster --sign") {
 		t.Errorf("warnings after the format is raised: %q", w)
 	}
 	b.claimWithEvidence(b.commit(bob, clusterFile("b", "v1")))

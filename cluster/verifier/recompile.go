@@ -12,7 +12,13 @@ import (
 // recompileAfterUpgrade compiles the approved revisions that an older version refused, and activates
 // the valid revisions. Otherwise an upgraded node would keep the previous revision until the
 // next claim, and could serve a route without the login that the other nodes require.
-func (v *Verifier) recompileAfterUpgrade() error {
+//
+// It waits until the log format has been raised. Until then the operator may reinstall the older version,
+// which could not compile such a revision, and would have none to run.
+func (v *Verifier) recompileAfterUpgrade(format uint32) error {
+	if format < cluster.FormatRelease8 {
+		return nil
+	}
 	record := v.Record()
 	if v.recompiled || !record.refusedByOlderVersion() {
 		v.recompiled = true

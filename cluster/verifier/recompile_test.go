@@ -2,10 +2,12 @@ package verifier
 
 import (
 	"maps"
-	"strings"
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 // refusedBy returns an edit that makes shop's active revision invalid, as a version with the given
@@ -51,20 +53,64 @@ func TestRestartKeepsOwnRefusal(t *testing.T) {
 	}
 }
 
-// TestSettingUsedBeforeTheUpgrade follows the advice for a revision that came before the last node was upgraded.
-func TestSettingUsedBeforeTheUpgrade(t *testing.T) {
-	const file = "services: {web: {image: 'web:1', x-jaco-healthcheck: {port: 80, path: /, host: shop.test}}}\n"
-	b := newBenchAt(t, cluster.FormatRelease1)
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease7})
-	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/compose.yaml": file}), nil)
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatNewest})
-	b.claim(b.deploy(b.alice, "blog", "web:1"), nil)
-	invalid := b.View().Deployments["shop"].Invalid
-	if invalid == nil || !strings.Contains(invalid.Reason, "when the upgrade is complete, change any file of the deployment") {
-		t.Fatalf("after the upgrade, shop has the refusal %+v", invalid)
+// The older version may be installed again until the format is raised, and could not compile the revision.
+func TestRefusedRevisionWaitsForTheNewFormat(t *testing.T) {
+	b := newBenchAt(t, cluster.FormatRelease7)
+	b.claim(b.deploy(b.alice, "shop", "web:1"), nil)
+	b.claim(b.deploy(b.alice, "shop", "web:2"), nil)
+	b.restartWith(refusedBy(cluster.FormatRelease7))
+	if image := b.image("shop"); image != "web:1" {
+		t.Fatalf("before the format is raised, shop runs %q", image)
 	}
-	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/README.md": "retry"}), nil)
-	if shop := b.View().Deployments["shop"]; shop.Invalid != nil || b.image("shop") != "web:1" {
-		t.Errorf("after a change, shop is %+v", shop)
+	b.raiseFormat()
+	if pin := b.Record().Units["shop"].Active; b.image("shop") != "web:2" || pin.Rules != signing.RulesRelease7 {
+		t.Errorf("after the format is raised, shop runs %q under the rules %d", b.image("shop"), pin.Rules)
+	}
+}
+
+func TestRefusalByTheLegacyCompilerIsNotFinal(t *testing.T) {
+	b := newBenchAt(t, cluster.FormatRelease1)
+	files := map[string]string{
+		"deployments/shop/compose.yaml": composeOf("web:1"),
+		"deployments/shop/jaco.yaml":    "replaces: old_shop\n",
+	}
+	b.claim(b.commit(b.alice, files), nil)
+	if image := b.image("shop"); image != "" {
+		t.Fatalf("the legacy compiler accepts a later setting, and shop runs %q", image)
+	}
+	b.raiseFormat()
+	b.claim(b.deploy(b.alice, "blog", "blog:1"), nil)
+	if shop := b.View().Deployments["shop"]; b.image("shop") != "web:1" {
+		t.Errorf("after the next claim, shop has the refusal %+v", shop.Invalid)
+	}
+}
+
+// A node that stopped before a claim activates it after the upgrade, with the spec hash that the other nodes have.
+func TestOldClaimKeepsItsSpecHash(t *testing.T) {
+	for format, options := range map[uint32]desired.Options{
+		cluster.FormatRelease1: {Legacy: true},
+		cluster.FormatRelease7: {},
+	} {
+		b := newBenchAt(t, format)
+		behind := b.follower(t)
+		behind.setRules(cluster.RulesOf(format))
+		tip := b.commitSecret("AAAA", "age1a")
+		b.push(tip)
+		b.raiseFormat()
+		behind.catchUp(b)
+
+		files := signing.NewTreeFS(b.objects, treeAt(t, b, tip, "shop"))
+		compile := func(options desired.Options) string {
+			options.Ungated = true
+			d := rig.Must[*desired.Deployment](t)(desired.CompileWith(files, "shop", "deployments/shop", options))
+			return d.Service("db").SpecHash
+		}
+		want := compile(options)
+		if want == compile(desired.Options{IgnoreReaders: true}) {
+			t.Fatalf("format %d: the spec hash does not depend on the rules", format)
+		}
+		if got := behind.databaseSpec(); got != want {
+			t.Errorf("format %d: the spec hash is %s, want %s", format, got, want)
+		}
 	}
 }

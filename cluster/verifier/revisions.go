@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -16,7 +15,7 @@ type UnitRecord struct {
 	Previous *Pin        `json:"previous,omitempty"`
 	Earlier  []*Pin      `json:"earlier,omitempty"` // newest first
 	Invalid  *InvalidPin `json:"invalid,omitempty"`
-	// Removed is verified.Accepted.Removed. It is set from signing.RulesRelease5 on.
+	// Removed is verified.Accepted.Removed.
 	Removed bool `json:"removed,omitempty"`
 }
 
@@ -36,22 +35,6 @@ func (u UnitRecord) next(pin *Pin) UnitRecord {
 		n.Earlier = slices.Concat([]*Pin{u.Previous}, u.Earlier)
 	}
 	return n
-}
-
-// nextKeptDigests returns Pin.KeptDigests for the unit's next revision. It reads only the recent revisions, because
-// nodes may retain different older revisions.
-func (u UnitRecord) nextKeptDigests(name string, rules signing.Rules, cache compileCache) desired.KeptDigests {
-	if u.Active == nil || rules < signing.RulesRelease8 {
-		return ""
-	}
-	if u.Active.Rules >= signing.RulesRelease8 {
-		return u.Active.KeptDigests
-	}
-	var recent []*desired.Deployment
-	for _, pin := range u.retain(nil).pins() {
-		recent = append(recent, cache.deployment(name, pin))
-	}
-	return desired.KeptDigestsAfter(recent...)
 }
 
 // retain returns a copy of u that has only the recent revisions and the given revisions.

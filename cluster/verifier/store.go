@@ -81,7 +81,7 @@ type Record struct {
 	// MaxAge is how long the accepted commit may stay unchanged before that is reported. It is
 	// stored in nanoseconds, and 0 means no limit.
 	MaxAge time.Duration `json:"max_age,omitempty"`
-	// Floor is the rollback floor of all deployments, or nil. Only the rules before signing.RulesRelease5 set it.
+	// Floor is the rollback floor of all deployments, or nil. Only releases before 0.5 wrote it.
 	Floor *Floor `json:"floor,omitempty"`
 	// UnitFloors holds the floors of single deployments. They take precedence over Floor.
 	UnitFloors map[string]UnitFloor `json:"unit_floors,omitempty"`
@@ -171,22 +171,21 @@ type Pin struct {
 	// to check the approval against a later trust policy (see signing.Unit).
 	At      time.Time        `json:"at,omitzero"`
 	Grounds []signing.Ground `json:"grounds,omitempty"`
-	// Rules is the version of the rules that activated the revision, or 0 before signing.RulesChanges. It
-	// selects how the revision is compiled, so that an upgrade does not change the result.
+	// Rules is the version of the rules of the claim that activated the revision. Releases before 0.4 left
+	// it 0. It selects how the revision is compiled, so that an upgrade does not change the spec hashes.
 	Rules signing.Rules `json:"rules,omitempty"`
 	// RequestedAt is verified.Accepted.RequestedAt.
 	RequestedAt time.Time          `json:"requested_at,omitzero"`
 	PathDates   verified.PathDates `json:"path_dates,omitempty"`
 	// RestoreLimits is verified.Accepted.RestoreLimits.
 	RestoreLimits map[string]time.Time `json:"restore_limits,omitempty"`
-	// StaleRestores is verified.Accepted.StaleRestores. It is set from signing.RulesRelease6 on.
+	// StaleRestores is verified.Accepted.StaleRestores.
 	StaleRestores []string `json:"stale_restores,omitempty"`
 	// Signed is verified.Accepted.Signed.
 	Signed verified.SignatureTimes `json:"signed,omitzero"`
-	// KeptDigests is desired.Deployment.KeptDigests. It is set from signing.RulesRelease8 on.
+	// KeptDigests is desired.Deployment.KeptDigests.
 	KeptDigests desired.KeptDigests `json:"kept_digests,omitempty"`
-	// Displaced is set for a preview that is stopped because another deployment has taken its port or domain. It is set
-	// from signing.RulesRelease7 on.
+	// Displaced is set for a preview that is stopped because another deployment has taken its port or domain.
 	Displaced bool `json:"displaced,omitempty"`
 	// Promotion is set if the revision was approved under a verified_in rule.
 	Promotion *signing.Promotion `json:"promotion,omitempty"`
@@ -200,8 +199,7 @@ type Pin struct {
 	// did not record privileges.
 	Privileges []string `json:"privileges,omitzero"`
 	// HostRoots maps the source of each confined bind mount to the host directory that confines it
-	// (see desired.Deployment.HostRoots). The map is read only if Privileges is nil. It is still
-	// written, so that a node can be downgraded to the previous release.
+	// (see desired.Deployment.HostRoots). It is set only if Privileges is nil.
 	HostRoots map[string]string `json:"host_roots,omitempty"`
 }
 
@@ -214,12 +212,11 @@ type InvalidPin struct {
 	// did not record it.
 	Format uint32 `json:"format,omitempty"`
 	// Policy is the digest of the trust policy under which the revision was refused for good. It is empty
-	// if another claim may solve the problem, as with most conflicts, and before signing.RulesChanges.
+	// if another claim may solve the problem, as with most conflicts.
 	Policy string `json:"policy,omitempty"`
 	// Lapsed is verified.Unstarted.Lapsed.
 	Lapsed bool `json:"lapsed,omitempty"`
-	// Grantable is verified.Invalid.Grantable. It is set from signing.RulesRelease5 on, because earlier versions
-	// would drop it from a checkpoint.
+	// Grantable is verified.Invalid.Grantable.
 	Grantable bool `json:"grantable,omitempty"`
 }
 

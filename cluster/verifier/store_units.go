@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -23,7 +22,6 @@ import (
 // the rest of the record. A new units file is on disk before trust.json refers to it, and the old
 // file is removed afterwards.
 const (
-	splitVersion    = int(cluster.FormatRelease3)
 	unitsFilePrefix = "units-"
 	// minSplitEntries is the number of entries that trust.json may always hold. A small fleet has no
 	// units file.

@@ -130,7 +130,7 @@ func PinAnchor(directory, clusterID string, src signing.Source, anchor signing.H
 	}
 	record := &Record{ClusterID: clusterID, Anchor: anchor, Position: position, Digest: digest, TrustVersion: trust.Version, ClusterKeys: trust.ClusterKeys}
 	record.Environments = environments
-	record.Rules = cluster.RulesOf(cluster.FormatNewest) // a new cluster has no old claims
+	record.Rules = signing.RulesNewest // a new cluster has no old claims
 	record.Owners = nextOwners(nil, trust, 0)
 	if err := create(directory, record); err != nil {
 		return nil, fmt.Errorf("pin anchor %s: %w", anchor.Short(), err)
@@ -331,7 +331,7 @@ func (v *Verifier) followLog(ctx context.Context, snapshot *claimLog) error {
 			return err
 		}
 	}
-	if err := v.recompileAfterUpgrade(); err != nil {
+	if err := v.recompileAfterUpgrade(snapshot.Format()); err != nil {
 		return err
 	}
 	if follows, err := v.checkHistory(snapshot); err != nil || !follows {

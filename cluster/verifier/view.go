@@ -52,7 +52,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 			accepted.Unstarted = verified.Unstarted{Approvals: approvalsSince(unit.Active, record.Position.Units[name]), Lapsed: unit.Invalid.Lapsed}
 			kept := unit.nextKeptDigests(name, record.Rules, v.cache(fresh))
 			key := unitKey(name, record.Position.Units[name]).keeping(record.Rules, kept)
-			if known[key] == nil && !key.legacy { // only RulesChanges reuses this entry
+			if known[key] == nil {
 				known[key] = v.cache(fresh)(key) // nil unless the revision compiled
 			}
 		}

@@ -93,7 +93,7 @@ func (u *Updater) missingApprovals(head *snapshot, t Target, signer string) shor
 	if trust.ApprovesAlone(signer, t.file(), u.Now()) {
 		return shortfall{countsSigner: true}
 	}
-	needs := trust.AlsoApproves(t.file(), t.file(), signing.Unit{}, u.Now())
+	needs := trust.AlsoApproves(t.file(), t.file(), u.Now())
 	s := shortfall{countsSigner: slices.Contains(needs.Eligible, signer), missing: needs.Need}
 	s.others = slices.DeleteFunc(needs.Eligible, func(name string) bool { return name == signer })
 	if s.countsSigner {

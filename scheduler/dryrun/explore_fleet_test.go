@@ -340,7 +340,7 @@ func (c compiler) accept(w *simulation, old *verified.View, from, to *layout) *v
 	}
 	view.LeftVolumes = claimcheck.Renaming{
 		Runs:   runs,
-		Before: before, After: after, Commit: view.Commit, Rules: view.Rules, Environments: view.Environments,
+		Before: before, After: after, Commit: view.Commit, Environments: view.Environments,
 		Old: func(name string) *desired.Deployment { return was[name] }, New: func(name string) *desired.Deployment { return is[name] },
 	}.Left(old.LeftVolumes)
 	for _, l := range view.LeftVolumes {

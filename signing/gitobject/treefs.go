@@ -111,7 +111,7 @@ func (t *treeFS) size(name string, entry treeInfo) (int64, error) {
 	}
 	data, err := t.readBlob("stat", name, entry)
 	size := int64(len(data))
-	if oversized := (oversizedError{}); errors.As(err, &oversized) {
+	if oversized, found := errors.AsType[oversizedError](err); found {
 		size = oversized.size
 	} else if err != nil {
 		return 0, err

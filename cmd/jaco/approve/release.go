@@ -266,5 +266,5 @@ func (r *releaser) showOutcome(d *releaseDraft, key string) error {
 // eligibleSigners returns the signers who may approve a draft.
 func (r *releaser) eligibleSigners(d *releaseDraft) []string {
 	file := d.commit.Edits[0].Path
-	return d.branch.trust.In(r.promotion.To).AlsoApproves(file, file, signing.Unit{}, time.Now()).Eligible
+	return d.branch.trust.In(r.promotion.To).AlsoApproves(file, file, time.Now()).Eligible
 }

@@ -107,7 +107,7 @@ func (m *Team) Approved(name string, gate bool) (*desired.Deployment, error) {
 		objects[object.ID] = object.Object
 	}
 	src, at := objects.Over(noObjects{}), m.Node.At
-	options := claimcheck.CompileOptions(signing.RulesNewest, rig.Must[*signing.Trust](m.T)(at.Trust(src)), at, name)
+	options := claimcheck.CompileOptions(rig.Must[*signing.Trust](m.T)(at.Trust(src)), at, name)
 	options.Ungated = !gate
 	return claimcheck.Compile(signing.NewTreeFS(src, at.Units[name].Tree), name, at.Units[name], options)
 }

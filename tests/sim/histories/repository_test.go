@@ -147,7 +147,7 @@ func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []verified.GiveU
 			return of[name].Desired
 		}
 	}
-	renaming := claimcheck.Renaming{Before: j.units, After: units, Commit: claim.Commit, Rules: signing.RulesNewest, Old: desiredOf(before), New: desiredOf(active)}
+	renaming := claimcheck.Renaming{Before: j.units, After: units, Commit: claim.Commit, Old: desiredOf(before), New: desiredOf(active)}
 	j.prune = j.prunable(renaming, before, active)
 	j.left = renaming.Left(j.left)
 	for _, g := range giveUps {
