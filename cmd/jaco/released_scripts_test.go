@@ -27,13 +27,21 @@ type scriptException struct {
 	wrongResult string
 }
 
+const massDeletionWasRefused = "The script's fake cluster had the rules of 0.1.0, which refuse a mass deletion. " +
+	"With a real cluster, 0.8.0 warns that the removals wait for a root signer."
+
 var scriptExceptions = []scriptException{
 	{
-		script:      "ca5545e7/join.txtar",
-		line:        "exits 2 bootstrap join --server 10.0.0.1:7000",
-		replacement: "exits 1 bootstrap join --server 10.0.0.1:7000",
-		wrongResult: "A join without a token was invalid usage, so a member could not rejoin from a new address. " +
-			"Only jacod can tell whether the node is a member, and here jacod is not running.",
+		script:      "368c717f/plan.txtar",
+		line:        "exits 4 status plan allgone",
+		replacement: "exits 0 status plan allgone",
+		wrongResult: massDeletionWasRefused,
+	},
+	{
+		script:      "368c717f/plan.txtar",
+		line:        "exec git -C branch commit -q --no-gpg-sign -m other\nexits 4 status plan branch",
+		replacement: "exec git -C branch commit -q --no-gpg-sign -m other\nexits 0 status plan branch",
+		wrongResult: massDeletionWasRefused,
 	},
 }
 
