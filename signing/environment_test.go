@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/jaco-sh/jaco/desired"
 )
 
 const testClusterID = "0123456789abcdef"
@@ -72,7 +70,8 @@ func (f *environmentFleet) approve(by, scope string) {
 
 func (c *environmentCluster) follow(tip Hash, tags []Hash) {
 	c.repo.tb.Helper()
-	opts := Options{Now: testNow, Tags: tags, Rules: c.repo.version, Sections: desired.ClusterSections, ClusterID: testClusterID}
+	opts := c.repo.optionsWith(tags...)
+	opts.ClusterID = testClusterID
 	v, err := Verify(c.stored.Over(c.repo), c.at, tip, opts)
 	if err != nil {
 		c.repo.tb.Fatal(err)

@@ -14,7 +14,6 @@ const (
 func composeWith(image string) string { return "services:\n  web:\n    image: " + image + "\n" }
 
 func TestImageTagsBy(t *testing.T) {
-	useRules(t, RulesWholeFile)
 	files := edits{
 		blogFile: composeWith("blog:1"), shopFile: composeWith("shop:1"),
 		"deployments/blog/stack.yaml": composeWith("blog:1"), "deployments/blog/data/compose.yaml": composeWith("blog:1"),
@@ -56,7 +55,6 @@ func TestImageTagsBy(t *testing.T) {
 }
 
 func TestImageTagsByWithVariables(t *testing.T) {
-	useRules(t, RulesWholeFile)
 	compose := composeWith("blog:${TAG:-1}") + "    x-jaco-update: {tag: manual} \n# The tag is in images.env.\n"
 	for name, c := range map[string]struct {
 		files   edits

@@ -74,7 +74,8 @@ func (p *proposing) verifyStepwise(tip Hash, tags []Hash) Position {
 	}
 	at := p.start
 	for _, id := range line {
-		opts := Options{Now: testNow, MaxStep: 8, Tags: p.verifyTags(at, id, tags...).Tags}
+		opts := p.optionsWith(p.verifyTags(at, id, tags...).Tags...)
+		opts.MaxStep = 8
 		recorder, evidence := NewRecorder(p), fixtureSource{}
 		if _, err := Verify(recorder, at, id, opts); err != nil {
 			p.tb.Fatal(err)

@@ -46,7 +46,6 @@ func TestOversizedProposalWaits(t *testing.T) {
 // TestImageTagsWithOversizedApprovedFile checks that a forge cannot change a variable that an
 // unreadable file might use.
 func TestImageTagsWithOversizedApprovedFile(t *testing.T) {
-	useRules(t, RulesWholeFile)
 	p := newProposing(t, edits{blogFile: composeWith("blog:$TAG"), blogImages: "TAG=1\n"}, blogTagsRule)
 	big := p.commit("alice", "Grow", edits{"deployments/blog/notes": p.putSizeProof(oversizedText())}, p.base)
 	tag := p.tag("bob", "approve/blog/1", big, "yes")

@@ -182,6 +182,7 @@ func naiveBases(r *testRepo, a, b Hash) []Hash {
 // TestCutsDoNotMatter checks that verifying a random history at once and in random pieces gives the
 // same result.
 func TestCutsDoNotMatter(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	rapid.Check(t, func(rt *rapid.T) {
 		r, anchor := anchored(t)
 		chain := randomHistory(rt, r, anchor, rapid.Bool().Draw(rt, "honest"))
@@ -205,6 +206,7 @@ func TestCutsDoNotMatter(t *testing.T) {
 // random tags. The result must also be independent of the order of the tags, and of the tags that
 // did not count.
 func TestTagsAnyCut(t *testing.T) {
+	useRules(t, RulesWholeFile)
 	rapid.Check(t, func(rt *rapid.T) {
 		r := newTestRepo(t)
 		settings := rapid.SampledFrom([]string{"", "", "merges_approve: true\n", "history: first-parent\n", "require_target: true\n"}).Draw(rt, "settings")
