@@ -48,7 +48,8 @@ func TestOnlyAnOlderNodeIsRefused(t *testing.T) {
 			server := rpc.NewServer(node, node)
 			server.Attach(node, node, node, node)
 			m.Listen(server)
-			m.As("alice").Sh("git switch -qc feature && echo '# edited' >> deployments/shop/compose.yaml && git commit -qam Edit")
+			m.As("alice").Sh("git switch -qc feature")
+			m.Sh("echo '# edited' >> deployments/shop/compose.yaml && git commit -qam Edit")
 			// The last command reads only the position, and also works without a node.
 			for _, line := range []string{"status", "audit review", "audit review --head feature"} {
 				wantParts(t, m.Run("", line), test.want...)
