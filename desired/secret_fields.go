@@ -175,8 +175,8 @@ func (s secretSeparator) needPrivilege(field ...string) {
 	s.checks.report.need(PrivilegeCommandSecrets, "an encrypted variable in a command or label is hidden from approvers, but exposed by Docker", s.steps(field...)...)
 }
 
-// checkDisabledHealthcheck requires the privilege even for a test that never runs. Nodes that cannot read log
-// format 15 refuse an encrypted variable there, and all nodes must agree during an upgrade.
+// checkDisabledHealthcheck requires the privilege even for a test that never runs. The previous release
+// does the same, and all nodes must agree during an upgrade.
 func (s secretSeparator) checkDisabledHealthcheck() {
 	test := s.checks.tree.child("services").child(s.service).child("healthcheck").child("test")
 	if test != nil && slices.ContainsFunc(listOf(test).items, func(word *value) bool { return hasPlaceholder(word.text) }) {

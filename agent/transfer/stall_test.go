@@ -60,7 +60,7 @@ func pullHooked(ctx context.Context, from, to string, memory *Memory, before fun
 	return err
 }
 
-func wait(ctx context.Context, d time.Duration) error {
+func pause(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
@@ -138,9 +138,9 @@ func TestSlowSourceGetsThrough(t *testing.T) {
 				for attempt := range tt.stalls + 1 {
 					err := pullHooked(t.Context(), from, to, memory, func(ctx context.Context, n int) error {
 						if n == 0 {
-							return wait(ctx, tt.first)
+							return pause(ctx, tt.first)
 						}
-						return wait(ctx, tt.others)
+						return pause(ctx, tt.others)
 					})
 					if attempt < tt.stalls && !errors.Is(err, ErrStalled) || attempt == tt.stalls && err != nil {
 						t.Fatalf("attempt %d: error %v", attempt, err)
@@ -180,7 +180,7 @@ func TestCompareKeepsStreamAlive(t *testing.T) {
 		}
 		for i, want := range []int{0, 1, 1} {
 			if i == 1 {
-				wait(t.Context(), keepAliveInterval)
+				pause(t.Context(), keepAliveInterval)
 			}
 			p.requests <- &jacov1.CopyRequest{Want: &jacov1.CopyWant{Path: []byte("a"), First: uint64(i), Hashes: make([]byte, hashSize)}}
 			synctest.Wait()

@@ -184,7 +184,7 @@ func TestPages(t *testing.T) {
 	handler := serve(t, s)
 	for path, wants := range map[string][]string{
 		"/":                 {`<a href="/deployments/shop">shop</a>`, "Healthy", "needs approval from bob or carol"},
-		"/deployments/shop": {"Give the shop more room", "environment.LOG_LEVEL", "shop.example.com", "runs whole and healthy", "report", "5.0 GiB", "/srv/uploads"},
+		"/deployments/shop": {"Give the shop more room", "environment.LOG_LEVEL", "shop.example.com", "runs whole and healthy", "report", "5 GiB", "/srv/uploads"},
 		"/nodes":            {"node-2", "0.25"},
 		"/routes":           {"shop.example.com", "ACME"},
 		"/data":             {"jaco_shop_data", ">present<", "read back", "it shrank; restore it", "60 min ago", "shop:/srv/uploads", `warn">no backup<`},
