@@ -24,7 +24,6 @@ func commandPlan(id byte, serial uint64, service string) *ApplyPlan {
 
 func TestActionBeginsOnce(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatRelease3})
 	r.must(actionRequest(1, "exec/shop/api/1", "api"))
 	r.must(actionRequest(2, "restart/shop/api/1", "api"))
 	r.must(actionRequest(3, "restart/shop/api/2", "api"))
@@ -52,7 +51,6 @@ func TestActionBeginsOnce(t *testing.T) {
 
 func TestRecoveryCancelsActions(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatRelease3})
 	upgraded := r.state.Read().Meta().ActionsFrom
 	r.must(actionRequest(1, "exec/shop/api/waiting", "api"))
 	r.must(actionRequest(2, "exec/shop/api/assigned", "api"))

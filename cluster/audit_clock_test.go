@@ -11,7 +11,6 @@ import (
 // TestTimesAfterACorrectedClock applies one entry with a clock that is a year ahead.
 func TestTimesAfterACorrectedClock(t *testing.T) {
 	r := clustertest.Initialized(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	replica := clustertest.Replica(1, 1)
 	r.Now = r.Now.AddDate(1, 0, 0)
 	r.Must(&cluster.ApplyPlan{Create: []cluster.Replica{replica}})

@@ -31,8 +31,7 @@ func TestOutcomeByFormat(t *testing.T) {
 		{&AdmitNode{Token: "a"}, `token refused: there is no join token "a"`, "token-unknown"},
 	} {
 		for format, want := range map[uint32]string{FormatRelease1: test.text, formatRevocation: test.text, formatTypedReasons: test.code} {
-			r := initialized(t)
-			r.must(&SetFormat{Format: format})
+			r := initializedAt(t, format)
 			var result Result
 			if test.command == nil {
 				result = r.applyBytes([]byte("\xff"))

@@ -42,7 +42,6 @@ func TestBackupRecordOwner(t *testing.T) {
 		"a stale copy":                  {DockerName: "jaco_shop_data", Deployment: "shop", Name: "data"},
 	} {
 		s := initialized(t)
-		s.must(&SetFormat{Format: formatLineage})
 		s.must(&ApplyPlan{Volumes: []Volume{{
 			Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: VolumePresent, HasData: true, UsedAt: s.now, Lineage: Lineage{Origin: OriginEmpty, Written: true},
 		}}})

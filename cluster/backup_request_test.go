@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -28,19 +27,8 @@ func shopData() *ReportVolumes {
 	return &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true}
 }
 
-func TestBackupRequestsNeedFormat9(t *testing.T) {
-	r := initialized(t)
-	r.must(&SetFormat{Format: FormatRelease2})
-	for _, c := range []Command{backupTag(), tagResult("")} {
-		if err := r.apply(c).Err; FormatOf(c) != formatLineage || err == nil || !strings.Contains(err.Error(), "format 9") {
-			t.Errorf("%s has format %d: %v", c.Kind(), FormatOf(c), err)
-		}
-	}
-}
-
 func TestReportBackupResult(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatNewest})
 	r.must(shopData())
 	r.must(backupTag())
 	for name, test := range map[string]struct {

@@ -22,7 +22,6 @@ func TestReportBackup(t *testing.T) {
 		}
 		return c
 	}
-	s.must(&SetFormat{Format: FormatNewest})
 	s.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true})
 	for name, c := range map[string]struct {
 		command *ReportBackup

@@ -9,7 +9,7 @@ import (
 
 // TestPermits checks that a command is not permitted until its log format is in force.
 func TestPermits(t *testing.T) {
-	r := initialized(t)
+	r := initializedAt(t, FormatRelease1)
 	report := &ReportVolumes{Node: "node-1"}
 	if err := r.state.Permits(report); !errors.Is(err, ErrFormat) {
 		t.Errorf("before its format is in force: %v, want %v", err, ErrFormat)
@@ -31,7 +31,7 @@ func TestPermits(t *testing.T) {
 // TestFormatOnTheWay checks that RaisesFormat and SnapshotFormat read the format from encoded
 // entries and snapshots.
 func TestFormatOnTheWay(t *testing.T) {
-	r := initialized(t)
+	r := initializedAt(t, FormatRelease1)
 	for want, c := range map[uint32]Command{0: &ReportVolumes{Node: "node-1"}, FormatNewest: &SetFormat{Format: FormatNewest}} {
 		data, err := Encode(Entry{Time: start, Actor: Actor{Kind: ActorNode, Name: strings.Repeat("n", 128)}, Command: c})
 		if err != nil {

@@ -57,7 +57,6 @@ func TestTablesAreBounded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := initialized(t)
-			r.must(&SetFormat{Format: FormatNewest})
 			var early int
 			for i := range factor * test.n {
 				if test.step(t, r, i); i == test.n-1 {

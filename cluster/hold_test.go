@@ -40,36 +40,18 @@ func TestOldHoldKeepsItsBytes(t *testing.T) {
 	}
 }
 
-func TestHoldInEveryFormat(t *testing.T) {
+func TestHoldBesideARollback(t *testing.T) {
 	failed, held := signing.Hash{2}, signing.Hash{3}
 	awaits := []string{"jaco_shop_data"}
 	hold := Hold{Revision: held, Reason: "db: would start empty", NeedsCommit: "db", Awaits: awaits}
-	both := DeploymentStatus{RolledBack: failed, Failure: "web: exited", FailedService: "web", FailedReplica: "replica", Hold: hold}
-	withdrawn := DeploymentStatus{RolledBack: failed, OnRequest: true, Hold: hold}
-	waiting := DeploymentStatus{RolledBack: failed, Hold: Hold{Awaits: awaits}}
-	for name, test := range map[string]struct {
-		format       uint32
-		status, want DeploymentStatus
-	}{
-		"after a failure":        {FormatRelease7, both, both},
-		"after a tag":            {FormatRelease7, withdrawn, withdrawn},
-		"without a revision":     {FormatRelease7, waiting, waiting},
-		"0.6.0, after a failure": {FormatRelease6, both, DeploymentStatus{Hold: hold}},
-		"0.6.0, after a tag":     {FormatRelease6, withdrawn, DeploymentStatus{Hold: hold}},
-		"0.4.0":                  {FormatRelease4, both, DeploymentStatus{RolledBack: held, Failure: hold.Reason, FailedService: "db"}},
-		"0.2.0":                  {FormatRelease2, both, DeploymentStatus{RolledBack: held, Failure: hold.Reason}},
+	for name, status := range map[string]DeploymentStatus{
+		"after a failure":    {RolledBack: failed, Failure: "web: exited", FailedService: "web", FailedReplica: "replica", Hold: hold},
+		"after a tag":        {RolledBack: failed, OnRequest: true, Hold: hold},
+		"without a revision": {RolledBack: failed, Hold: Hold{Awaits: awaits}},
+		"without a rollback": {Hold: hold},
 	} {
-		t.Run(name, func(t *testing.T) {
-			converted := test.status.ForFormat(test.format)
-			if diff := cmp.Diff(test.want, converted); diff != "" {
-				t.Errorf("ForFormat (-want +got):\n%s", diff)
-			}
-			if needs := FormatOf(&ApplyPlan{Deployments: []DeploymentStatus{converted}}); needs > test.format {
-				t.Errorf("the record needs format %d", needs)
-			}
-			if diff := cmp.Diff(test.want, (&decoder{}).deployment((&encoder{}).deployment(converted))); diff != "" {
-				t.Errorf("the log returns (-want +got):\n%s", diff)
-			}
-		})
+		if diff := cmp.Diff(status, (&decoder{}).deployment((&encoder{}).deployment(status))); diff != "" {
+			t.Errorf("%s: the log returns (-want +got):\n%s", name, diff)
+		}
 	}
 }

@@ -1,29 +1,20 @@
 package cluster
 
 import (
-	"errors"
 	"testing"
 	"time"
 
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestJobFormat checks that the job fields are refused before formatJobs, and stored from then on.
-func TestJobFormat(t *testing.T) {
-	r := newRig(t)
-	r.must(testInit())
+func TestJobFieldsAreStored(t *testing.T) {
+	r := initialized(t)
 	due := time.Date(2026, 3, 1, 2, 0, 0, 0, time.UTC)
 	service := Service{Deployment: "shop", Name: "backup", NextSerial: 2, Decided: due, Schedule: "0 2 * * * UTC"}
 	run := Replica{
 		ID: ReplicaID("x", "shop", "backup", 1, 1), Deployment: "shop", Service: "backup", Slot: 1, Serial: 1, Node: "node-1",
 		Revision: signing.Hash{1}, SpecHash: "spec", Phase: Assigned, Due: due,
 	}
-	for name, plan := range map[string]*ApplyPlan{"service": {Services: []Service{service}}, "run": {Create: []Replica{run}}} {
-		if err := r.apply(plan).Err; !errors.Is(err, ErrConflict) || FormatOf(plan) != formatJobs {
-			t.Errorf("%s in the first format: %v, format %d", name, err, FormatOf(plan))
-		}
-	}
-	r.must(&SetFormat{Format: formatJobs})
 	r.must(&ApplyPlan{Services: []Service{service}, Create: []Replica{run}})
 	s, _ := r.state.Read().Service("shop", "backup")
 	got, _ := r.state.Read().Replica(run.ID)

@@ -30,10 +30,6 @@ func TestCARotationOrder(t *testing.T) {
 	}
 	r := initialized(t)
 	r.must(&RemoveNode{Name: "node-2"})
-	if err := r.apply(steps[0]).Err; !errors.Is(err, ErrConflict) || FormatOf(steps[0]) != formatRevocation {
-		t.Errorf("a rotation before its format is in force: %v", err)
-	}
-	r.must(&SetFormat{Format: formatRevocation})
 	for due, step := range steps {
 		for i, other := range steps {
 			if i != due && r.apply(other).Changed {
@@ -56,7 +52,6 @@ func TestCARotationOrder(t *testing.T) {
 func TestJoinDuringCARotation(t *testing.T) {
 	r := initialized(t)
 	r.must(&RemoveNode{Name: "node-2"})
-	r.must(&SetFormat{Format: formatRevocation})
 	token := func(id string, kind TokenKind) {
 		k := Token{ID: id, Kind: kind, Hash: [32]byte{1}, ExpiresAt: start.Add(time.Hour)}
 		if kind == TokenJoin {

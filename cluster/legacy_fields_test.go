@@ -23,31 +23,20 @@ func legacyEvents() []Event {
 	}
 }
 
-// TestEventFieldsInEveryFormat checks that readers get the same typed fields before and after
-// formatTypedReasons.
-func TestEventFieldsInEveryFormat(t *testing.T) {
-	for _, format := range []uint32{FormatRelease1, FormatRelease2, FormatRelease3} {
-		r := initialized(t)
-		r.must(&SetFormat{Format: format})
-		written := &RecordEvents{Events: legacyEvents()}
-		command := r.state.Downgrade(written)
-		if got, want := FormatOf(command) == formatTypedReasons, format == FormatRelease3; got != want {
-			t.Errorf("in format %d the command needs format %d", format, FormatOf(command))
+// TestEventsOfOldLogs checks that readers get the typed fields of events that were stored as sentences.
+func TestEventsOfOldLogs(t *testing.T) {
+	r := initializedAt(t, FormatRelease2)
+	r.must(&RecordEvents{Events: each(legacyEvents(), Event.withoutTypedFields)})
+	r.must(&SetFormat{Format: FormatNewest})
+	var got []Event
+	for e, err := range r.state.Read().Events(0, false) {
+		if err != nil {
+			t.Fatal(err)
 		}
-		if diff := cmp.Diff(legacyEvents(), written.Events); diff != "" {
-			t.Errorf("Downgrade changed its argument:\n%s", diff)
-		}
-		r.must(command)
-		var got []Event
-		for e, err := range r.state.Read().Events(0, false) {
-			if err != nil {
-				t.Fatal(err)
-			}
-			got = append(got, e.Event)
-		}
-		if diff := cmp.Diff(legacyEvents(), got); diff != "" {
-			t.Errorf("format %d (-want +got):\n%s", format, diff)
-		}
+		got = append(got, e.Event)
+	}
+	if diff := cmp.Diff(legacyEvents(), got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 

@@ -43,7 +43,6 @@ func TestLiveCopy(t *testing.T) {
 // TestReportCannotRewriteLineage checks what a node's report may change from formatLineage on.
 func TestReportCannotRewriteLineage(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatNewest})
 	r.must(&ApplyPlan{Volumes: []Volume{
 		{Node: "node-1", DockerName: "held", State: VolumePresent, Lineage: Lineage{Origin: OriginEmpty, Branch: 1}},
 		{Node: "node-1", DockerName: "lost", State: VolumePresent, VolumeCopy: VolumeCopy{Step: CopyLost, Restored: start}},

@@ -51,7 +51,6 @@ func withAllFields[T any](t *testing.T, v T) T {
 // from a snapshot of the state. A new field is checked automatically.
 func TestPlanKeepsEveryField(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatNewest})
 	r.must(&ReportMesh{Node: "node-1", PublicKey: [32]byte{1}, Port: 51820, Mode: "kernel"})
 	r.must(&RequestRun{Request: TagRequest{ID: RunID{1}, Tag: "run/shop/api/1", Deployment: "shop", Job: "api", Signer: "alice", SignedAt: start, Content: []byte("tag")}})
 	r.must(actionRequest(2, "restart/shop/api/1", "api"))
@@ -96,7 +95,6 @@ func TestPlanKeepsEveryField(t *testing.T) {
 // same name.
 func TestReportKeepsEveryField(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatNewest})
 	r.must(&ApplyPlan{Create: []Replica{testReplica(1, 1)}})
 	report := withAllFields(t, ReplicaReport{ID: testReplica(1, 1).ID, Phase: Running})
 	r.must(&ReportReplicas{Node: "node-1", Reports: []ReplicaReport{report}})
@@ -112,8 +110,7 @@ func TestReportKeepsEveryField(t *testing.T) {
 // TestOlderFormatsDropRestarts checks that an old log gives the state that its own version
 // computed. Those versions wrote Restarts in plans, but did not store it.
 func TestOlderFormatsDropRestarts(t *testing.T) {
-	r := initialized(t)
-	r.must(&SetFormat{Format: formatServing - 1})
+	r := initializedAt(t, FormatRelease2)
 	planned := testReplica(1, 1)
 	planned.Restarts = Restarts{Count: 2, Since: start, Reason: "exited with code 7", ExitCode: 7}
 	planned.Stop, planned.Reason, planned.HealthyAt = true, "forged", start

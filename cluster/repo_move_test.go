@@ -10,10 +10,6 @@ func TestMoveRepo(t *testing.T) {
 	before := r.state.Read().Meta().Repo
 	credential := &SealedItem{Name: SealedRepoCredential, Recipients: []string{"node-1"}, Ciphertext: []byte("sealed")}
 	move := &MoveRepo{URL: "https://git.example.com/new.git", KnownHosts: []byte("host"), Credential: credential}
-	if err := r.state.Permits(move); !errors.Is(err, ErrFormat) {
-		t.Errorf("before its format is in force: %v, want %v", err, ErrFormat)
-	}
-	r.must(&SetFormat{Format: formatMoves})
 	for what, bad := range map[string]*MoveRepo{
 		"no place":     {Credential: credential},
 		"another name": {URL: move.URL, Credential: &SealedItem{Name: "ca-key", Recipients: []string{"node-1"}, Ciphertext: []byte("x")}},

@@ -30,12 +30,21 @@ func newRig(t testing.TB) *rig {
 	return r
 }
 
-// initialized returns a rig whose cluster has the members node-1 and node-2, and whose anchor
-// commit is stored.
+// initialized returns a rig at the newest log format. Its cluster has the members node-1 and node-2,
+// and its anchor commit is stored.
 func initialized(t testing.TB) *rig {
+	t.Helper()
+	return initializedAt(t, FormatNewest)
+}
+
+// initializedAt is like initialized, for tests that replay the log of an earlier release.
+func initializedAt(t testing.TB, format uint32) *rig {
 	t.Helper()
 	r := newRig(t)
 	r.must(testInit())
+	if format > FormatRelease1 {
+		r.must(&SetFormat{Format: format})
+	}
 	r.must(&UpdateNode{Node: testNode("node-2")})
 	r.must(&PutObjects{Objects: []StoredObject{anchorObject()}})
 	return r

@@ -30,7 +30,6 @@ func addEvidenceSegments(t *testing.T, r *rig, n int) []Segment {
 func withCatalogs(t *testing.T, n int) (*rig, []Segment) {
 	t.Helper()
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatNewest})
 	return r, addEvidenceSegments(t, r, n)
 }
 
@@ -83,10 +82,10 @@ func TestSegmentRecordsAreBounded(t *testing.T) {
 	}
 }
 
-// TestOldFormatsKeepPlainSegments checks that nothing is written that an older version could not
-// read, and that the first segment after the upgrade bounds the records.
+// TestOldFormatsKeepPlainSegments checks that the log of an early release is replayed to the
+// same files, and that the first segment after the upgrade bounds the records.
 func TestOldFormatsKeepPlainSegments(t *testing.T) {
-	r := initialized(t)
+	r := initializedAt(t, FormatRelease2)
 	all := addEvidenceSegments(t, r, 3*maxSegmentRecords)
 	if got := r.state.Read().Segments(); len(got) != len(all) || IsPacked(r.audit.segments[all[0].FileName()]) {
 		t.Fatalf("%d of %d records remain, or a file is compressed", len(got), len(all))

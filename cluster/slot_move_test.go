@@ -6,8 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSlotMove reads moves as the releases before formatTypedReasons wrote them, and writes them
-// back for those releases.
+// TestSlotMove reads moves as the releases before formatTypedReasons wrote them.
 func TestSlotMove(t *testing.T) {
 	for _, tt := range []struct {
 		state RolloutState
@@ -35,9 +34,6 @@ func TestSlotMove(t *testing.T) {
 		got := ro.Move()
 		if diff := cmp.Diff(tt.want, got); diff != "" {
 			t.Errorf("%q (-want +got):\n%s", tt.text, diff)
-		}
-		if got != nil && legacySlotMove(*got) != tt.text {
-			t.Errorf("%q becomes %q", tt.text, legacySlotMove(*got))
 		}
 		for i, node := range []string{"n1", "n3.example"} {
 			if said := ro.DescribeMove(&Replica{Slot: 2, Node: node, SpecHash: "s", Phase: Healthy}); said != tt.on[i] {

@@ -10,7 +10,6 @@ import (
 func TestForgottenTagStaysRefused(t *testing.T) {
 	for refusal, limit := range map[string]int{"": maxRunRequests, "refused": maxRefusedRuns} {
 		r := initialized(t)
-		r.must(&SetFormat{Format: FormatRelease4})
 		request := func(number int, signer, refusal string) (TagRequest, bool) {
 			c := asked(number, time.Duration(number-2*limit)*time.Second)
 			c.Request.Signer, c.Request.Refused = signer, refusal
@@ -40,7 +39,6 @@ func TestForgottenTagStaysRefused(t *testing.T) {
 
 func TestExpiredRequestsMakeRoom(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatRelease4})
 	for i := range 2 * maxRefusedRuns {
 		c := asked(i, -3*RunRequestAge)
 		c.Request.Signer, c.Request.Refused = c.Request.Tag, "refused"
@@ -52,9 +50,8 @@ func TestExpiredRequestsMakeRoom(t *testing.T) {
 }
 
 func TestRecoveryCancelsRunsAndBackups(t *testing.T) {
-	for _, format := range []uint32{FormatRelease3, FormatRelease4} {
-		r := initialized(t)
-		r.must(&SetFormat{Format: format})
+	for _, format := range []uint32{FormatRelease3, FormatNewest} {
+		r := initializedAt(t, format)
 		cancels := map[RunID]bool{}
 		for i, phase := range []Phase{"", Running, Rejected, Failed} {
 			c := asked(i, 0)
@@ -71,7 +68,7 @@ func TestRecoveryCancelsRunsAndBackups(t *testing.T) {
 		cancels[backup.Request.ID] = true
 		r.must(&RecordEvents{Events: []Event{{Type: EventRecovered, Node: "node-1", Epoch: 1}}})
 		for _, q := range r.state.Read().TagRequests() {
-			if (q.Refused != "") != (cancels[q.ID] && format == FormatRelease4) {
+			if (q.Refused != "") != (cancels[q.ID] && format == FormatNewest) {
 				t.Errorf("format %d, tag %s: refused %q", format, q.Tag, q.Refused)
 			}
 		}

@@ -31,10 +31,6 @@ func jobRun(serial uint64, of RunID) Replica {
 func TestRequestRun(t *testing.T) {
 	r := initialized(t)
 	one := asked(1, 0)
-	if err := r.apply(one).Err; !errors.Is(err, ErrConflict) || FormatOf(one) != formatJobs {
-		t.Errorf("in the first format: %v, format %d", err, FormatOf(one))
-	}
-	r.must(&SetFormat{Format: formatJobs})
 	r.must(one)
 	for what, change := range map[string]func(*TagRequest){
 		"no id":       func(q *TagRequest) { q.ID = RunID{} },
@@ -84,7 +80,6 @@ func TestRequestRun(t *testing.T) {
 // do not evict accepted requests.
 func TestRunRequestsAreBounded(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: formatJobs})
 	for i := range maxRunRequests + 5 {
 		r.must(asked(i, time.Duration(i)*time.Second))
 	}

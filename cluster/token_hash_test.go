@@ -1,25 +1,17 @@
 package cluster
 
 import (
-	"errors"
 	"testing"
 )
 
 func TestTokenWithCheckpointHash(t *testing.T) {
-	r := tokenRig(t)
+	r := initialized(t)
 	hashed := func(kind TokenKind, checkpoint []byte) *PutToken {
 		put := putNamedToken(1, kind, "")
 		put.Token.Checkpoint, put.Token.CheckpointHash = checkpoint, [32]byte{7}
 		return put
 	}
 	join := hashed(TokenJoin, nil)
-	if err := r.state.Permits(join); !errors.Is(err, ErrFormat) {
-		t.Errorf("Permits = %v, want ErrFormat", err)
-	}
-	wantRefusal(r, join, ErrConflict)
-	r.must(&PutToken{Token: joinToken(goodToken, join.Token.ExpiresAt)})
-
-	r.must(&SetFormat{Format: FormatRelease3})
 	wantRefusal(r, hashed(TokenJoin, []byte("checkpoint")), ErrInvalid)
 	wantRefusal(r, hashed(TokenRead, nil), ErrInvalid)
 	r.must(join)

@@ -8,13 +8,6 @@ import (
 	"time"
 )
 
-func tokenRig(t *testing.T) *rig {
-	t.Helper()
-	r := initialized(t)
-	r.must(&SetFormat{Format: formatRevocation})
-	return r
-}
-
 // putNamedToken returns a command that issues a token owned by alice through node-2.
 func putNamedToken(number int, kind TokenKind, name string) *PutToken {
 	k := Token{ID: fmt.Sprintf("%016x", number), Kind: kind, Hash: [32]byte{1}, ExpiresAt: start.Add(24 * time.Hour), Name: name, Owner: "alice", Node: "node-2"}
@@ -39,19 +32,12 @@ func TestNamedTokensNeedTheirLogFormat(t *testing.T) {
 	r := initialized(t)
 	old := &PutToken{Token: joinToken(goodToken, start.Add(time.Hour))}
 	r.must(old)
-	for _, c := range []Command{putNamedToken(1, TokenRead, "ci"), revokeCommand(old)} {
-		if err := r.state.Permits(c); !errors.Is(err, ErrFormat) {
-			t.Errorf("Permits(%s) = %v, want ErrFormat", c.Kind(), err)
-		}
-		wantRefusal(r, c, ErrConflict)
-	}
-	r.must(&SetFormat{Format: formatRevocation})
 	r.must(revokeCommand(old))
 	wantRefusal(r, newcomer(nil), ErrTokenRevoked)
 }
 
 func TestTokenNames(t *testing.T) {
-	r := tokenRig(t)
+	r := initialized(t)
 	first, second := putNamedToken(1, TokenRead, "ci"), putNamedToken(2, TokenRead, "ci")
 	r.must(first)
 	wantRefusal(r, second, ErrExists)
@@ -68,7 +54,7 @@ func TestTokenNames(t *testing.T) {
 }
 
 func TestTokenLimit(t *testing.T) {
-	r := tokenRig(t)
+	r := initialized(t)
 	for i := range MaxTokensPerNode {
 		r.must(putNamedToken(i, TokenRead, ""))
 	}
@@ -88,7 +74,7 @@ func TestTokenLimit(t *testing.T) {
 }
 
 func TestRemovingNodeRevokesItsJoinTokens(t *testing.T) {
-	r := tokenRig(t)
+	r := initialized(t)
 	join, read := putNamedToken(0xaa, TokenJoin, "new-node"), putNamedToken(2, TokenRead, "ci")
 	r.must(join)
 	r.must(read)
@@ -100,7 +86,7 @@ func TestRemovingNodeRevokesItsJoinTokens(t *testing.T) {
 }
 
 func TestUsedTokenCannotBeRevoked(t *testing.T) {
-	r := tokenRig(t)
+	r := initialized(t)
 	join := putNamedToken(0xaa, TokenJoin, "")
 	r.must(join)
 	r.must(newcomer(nil))

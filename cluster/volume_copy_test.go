@@ -9,7 +9,6 @@ import (
 // after the writers have stopped.
 func TestReportCopy(t *testing.T) {
 	s := initialized(t)
-	s.must(&SetFormat{Format: FormatNewest})
 	put := func(step CopyStep, generation uint64) {
 		t.Helper()
 		s.must(&ApplyPlan{Volumes: []Volume{{
@@ -57,7 +56,6 @@ func TestReportCopy(t *testing.T) {
 // the live copy.
 func TestCopiesAreToldOf(t *testing.T) {
 	s := initialized(t)
-	s.must(&SetFormat{Format: FormatNewest})
 	tell := func(volumes ...VolumeReport) {
 		t.Helper()
 		s.must(&ReportVolumes{Node: "node-1", Volumes: volumes, Complete: true})

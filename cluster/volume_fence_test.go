@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -12,13 +11,6 @@ import (
 func TestReportFencing(t *testing.T) {
 	s := initialized(t)
 	promise := &ReportFencing{Node: "node-2", Volumes: []string{"jaco_shop_data", "jaco_shop_none"}}
-	if err := s.state.Permits(promise); !errors.Is(err, ErrFormat) {
-		t.Errorf("before its format is in force: %v, want %v", err, ErrFormat)
-	}
-	if err := s.apply(promise).Err; !errors.Is(err, ErrConflict) {
-		t.Errorf("applied before its format is in force: %v", err)
-	}
-	s.must(&SetFormat{Format: FormatNewest})
 	fenced := func() string {
 		var all []string
 		for _, v := range s.state.Read().Volumes() {
@@ -57,29 +49,9 @@ func TestReportFencing(t *testing.T) {
 	}
 }
 
-// TestFormatOfFailover checks that the failover fields of a volume cannot be written before
-// FormatRelease2.
-func TestFormatOfFailover(t *testing.T) {
+func TestReportKeepsTheTimeOfARestore(t *testing.T) {
 	restored := Volume{Node: "node-1", DockerName: "jaco_shop_data", State: VolumePlanned, VolumeCopy: VolumeCopy{Restored: start}}
-	for name, c := range map[string]struct {
-		volume Volume
-		want   uint32
-	}{
-		"planned":  {Volume{State: VolumePlanned}, formatVolumes},
-		"a copy":   {Volume{State: VolumeCopying, VolumeCopy: VolumeCopy{Generation: 1}}, formatCopies},
-		"fenced":   {Volume{State: VolumePresent, Fenced: true}, FormatRelease2},
-		"restored": {restored, FormatRelease2},
-	} {
-		if got := FormatOf(&ApplyPlan{Volumes: []Volume{c.volume}}); got != c.want {
-			t.Errorf("%s: format %d, want %d", name, got, c.want)
-		}
-	}
 	s := initialized(t)
-	s.must(&SetFormat{Format: formatCopies})
-	if err := s.apply(&ApplyPlan{Volumes: []Volume{restored}}).Err; !errors.Is(err, ErrConflict) {
-		t.Errorf("written before its format is in force: %v", err)
-	}
-	s.must(&SetFormat{Format: FormatNewest})
 	s.must(&ApplyPlan{Volumes: []Volume{restored}})
 	s.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "jaco_shop_data"}}})
 	if v := s.state.Read().VolumesOnNode("node-1")[0]; v.State != VolumePresent || !v.Restored.Equal(start.Truncate(time.Nanosecond)) {

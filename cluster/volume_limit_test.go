@@ -9,7 +9,6 @@ import (
 
 func TestCheckVolumeRoom(t *testing.T) {
 	s := initialized(t)
-	s.must(&SetFormat{Format: FormatNewest})
 	many := func(node string, n int) *ReportVolumes {
 		c := &ReportVolumes{Node: node}
 		for i := range n {

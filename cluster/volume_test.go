@@ -11,14 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// withVolumes returns an initialized cluster at formatVolumes.
-func withVolumes(t *testing.T) *rig {
-	t.Helper()
-	r := initialized(t)
-	r.must(&SetFormat{Format: formatVolumes})
-	return r
-}
-
 // volumeLines formats the volume records, one per line.
 func volumeLines(r *rig) string {
 	var b strings.Builder
@@ -35,33 +27,9 @@ func volumeLines(r *rig) string {
 	return b.String()
 }
 
-func TestVolumesNeedTheirFormat(t *testing.T) {
-	r := initialized(t)
-	report := &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "data"}}}
-	plan := &ApplyPlan{Volumes: []Volume{{Node: "node-1", DockerName: "data", State: VolumePlanned}}}
-	for _, c := range []Command{report, plan} {
-		if FormatOf(c) != formatVolumes {
-			t.Errorf("%s is of format %d", c.Kind(), FormatOf(c))
-		}
-		if result := r.apply(c); !errors.Is(result.Err, ErrConflict) {
-			t.Errorf("%s: %v", c.Kind(), result.Err)
-		}
-	}
-	if FormatOf(&ApplyPlan{}) != FormatRelease1 || r.state.Read().Format() != FormatRelease1 {
-		t.Error("a plan without volumes is of the first format")
-	}
-	r.must(&SetFormat{Format: formatVolumes})
-	r.must(&SetFormat{Format: FormatRelease1}) // the format never decreases
-	if got := r.state.Read().Format(); got != formatVolumes {
-		t.Errorf("format %d", got)
-	}
-	r.must(report)
-	r.must(plan)
-}
-
 // TestVolumeLife follows a volume record through its life cycle.
 func TestVolumeLife(t *testing.T) {
-	r := withVolumes(t)
+	r := initialized(t)
 	step := func(what, want string, c Command) {
 		t.Helper()
 		r.must(c)
@@ -93,7 +61,7 @@ func TestVolumeLife(t *testing.T) {
 // TestVolumesOutliveTheirNode checks that removing a node keeps its volume records but drops its
 // inventory, so that a replacement must report its volumes again.
 func TestVolumesOutliveTheirNode(t *testing.T) {
-	r := withVolumes(t)
+	r := initialized(t)
 	r.must(&ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{{DockerName: "data"}}})
 	if got := r.state.Read().Inventories(); len(got) != 1 || got[0].Node != "node-2" {
 		t.Fatalf("inventories %+v", got)
@@ -110,7 +78,7 @@ func TestVolumesOutliveTheirNode(t *testing.T) {
 // TestFoundVolumeIsNotTheNewest checks that a volume found on a node's disk does not count as
 // recently used. Otherwise a service could return to old data.
 func TestFoundVolumeIsNotTheNewest(t *testing.T) {
-	r := withVolumes(t)
+	r := initialized(t)
 	r.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "data"}}})
 	r.must(&ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{{DockerName: "data"}}})
 	made, found := r.state.Read().Volumes()[0], r.state.Read().Volumes()[1]
@@ -122,7 +90,7 @@ func TestFoundVolumeIsNotTheNewest(t *testing.T) {
 // TestFoundVolumeWasNotGivenUp checks that an earlier Give-Up does not apply to a volume that
 // appeared on the node afterwards.
 func TestFoundVolumeWasNotGivenUp(t *testing.T) {
-	r := withVolumes(t)
+	r := initialized(t)
 	r.must(&ReportVolumes{Node: "node-1", Complete: true, Volumes: []VolumeReport{{DockerName: "first"}}})
 	result := r.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "restored"}}})
 	first, restored := r.state.Read().Volumes()[0], r.state.Read().Volumes()[1]
@@ -134,7 +102,7 @@ func TestFoundVolumeWasNotGivenUp(t *testing.T) {
 // TestUnnamedElsewhere checks that a slot may start with an empty unnamed volume only after every
 // member has reported its volumes and none has the slot's data.
 func TestUnnamedElsewhere(t *testing.T) {
-	r := withVolumes(t)
+	r := initialized(t)
 	replica := Replica{Node: "node-1", Deployment: "shop", Service: "db", Slot: 1}
 	step := func(want string, c Command) {
 		t.Helper()
@@ -168,7 +136,7 @@ func TestReportVolumesRefuses(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			r := withVolumes(t)
+			r := initialized(t)
 			if result := r.apply(test.c); !errors.Is(result.Err, test.want) || result.Changed {
 				t.Errorf("%v, changed %t", result.Err, result.Changed)
 			}

@@ -67,6 +67,13 @@ func InitializedAt(t testing.TB, format uint32) *Rig {
 	return r
 }
 
+// Create creates the cluster, and raises its log to the newest format.
+func (r *Rig) Create(init *cluster.InitCluster) {
+	r.T.Helper()
+	r.Must(init)
+	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
+}
+
 // Apply applies a command as the next entry, one second after the previous entry.
 func (r *Rig) Apply(c cluster.Command) cluster.Result {
 	r.T.Helper()

@@ -50,6 +50,9 @@ func TestClusterState(t *testing.T) {
 	if _, err := n.Propose(t.Context(), actor, init); !errors.Is(err, cluster.ErrExists) {
 		t.Errorf("second init: %v, want %v", err, cluster.ErrExists)
 	}
+	if _, err := n.Propose(t.Context(), actor, &cluster.SetFormat{Format: cluster.FormatNewest}); err != nil {
+		t.Fatal(err)
+	}
 	if err := n.Snapshot(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ func TestRevertGivesNoEnvironmentUnacceptedFiles(t *testing.T) {
 			Environments: []string{"prod", "staging"},
 			Deployments:  map[string]*verified.Accepted{"shop--staging": test.staging, "shop": test.prod},
 		}
-		_, view := verified.Subset(tokenRig(t).State.Read(), whole, []string{"shop--staging"}) // as for its own status
+		_, view := verified.Subset(clustertest.Initialized(t).State.Read(), whole, []string{"shop--staging"}) // as for its own status
 		revert, isSafe := revertTo(view, test.staging, test.staging.Previous)
 		first, _, _ := strings.Cut(revert.StageCommand(), " && ")
 		if isSafe != (test.want != "") || isSafe && !strings.HasSuffix(first, " -- "+test.want) {

@@ -29,7 +29,6 @@ type shop struct {
 
 func newShop(t *testing.T) *shop {
 	r := clustertest.Initialized(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	return &shop{Rig: r, tags: map[signing.Hash]int{}}
 }
 
@@ -141,7 +140,6 @@ func TestStateDecidesWithoutEvents(t *testing.T) {
 
 func TestHeldRevisionIsNotRolledBack(t *testing.T) {
 	s := newShop(t)
-	s.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	good, held := s.deploy("good"), s.deploy("held", cluster.EventRolledBack)
 	s.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{
 		{Name: "shop", Converged: good, Hold: cluster.Hold{Revision: held, Reason: "would start empty", Awaits: []string{"jaco_shop_data"}}},

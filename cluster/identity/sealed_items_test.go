@@ -36,6 +36,7 @@ func newSealedState(t *testing.T) *sealedState {
 		Meta: cluster.Meta{ID: testCluster, Name: "test", CA: []byte("x"), Anchor: signing.Hash{1}, Repo: cluster.Repo{URL: "/r", Branch: "main"}},
 		Node: node(s.one),
 	})
+	s.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	s.apply(&cluster.UpdateNode{Node: node(s.two)})
 	s.apply(&cluster.ApplyPlan{Create: []cluster.Replica{{
 		ID: replicaID(), Deployment: "shop", Service: "web", Slot: 1, Serial: 1, Node: "node-2", Revision: signing.Hash{1}, SpecHash: "spec", Phase: cluster.Assigned,
@@ -132,14 +133,11 @@ func TestUnitKeysOf(t *testing.T) {
 			t.Errorf("%s may have the identities of %s, want %s", node, got, want)
 		}
 	}
-	want("node-1", nil, "cluster")
-	want("node-1", view, "blog cluster")
-	want("node-2", view, "cluster shop")
-	s.apply(&cluster.ReportReplicas{Node: "node-2", Reports: []cluster.ReplicaReport{{ID: replicaID(), Phase: cluster.Failed}}})
-	want("node-2", view, "cluster") // a replica that no longer runs does not count
-	s.apply(&cluster.SetFormat{Format: cluster.FormatRelease3})
+	want("node-1", nil, "")
 	want("node-1", view, "blog")
-	want("node-2", view, "")
+	want("node-2", view, "shop")
+	s.apply(&cluster.ReportReplicas{Node: "node-2", Reports: []cluster.ReplicaReport{{ID: replicaID(), Phase: cluster.Failed}}})
+	want("node-2", view, "") // a replica that no longer runs does not count
 	blog.RouteSecrets, blog.PasswordFiles = nil, []desired.RouteSecret{{Name: "users"}}
 	want("node-1", view, "blog")
 	want("node-2", view, "")

@@ -156,7 +156,6 @@ func TestNotices(t *testing.T) {
 		r.want("node back", "*node-down* [prod] node node-2 is back")
 		low := node("node-2", cluster.NodeReady)
 		low.Cause, low.Reason = cluster.NodeDiskLow, "the disk is more than 90% full"
-		r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 		r.apply(&cluster.UpdateNode{Node: low})
 		r.want("a disk that may have been freed")
 		after(diskRecoveryDelay)
@@ -450,23 +449,27 @@ func TestQueueIsBounded(t *testing.T) {
 	})
 }
 
-// TestDeliveryEvents checks that a new leader reads back what was delivered, in old and new log formats.
+// TestDeliveryEvents checks that a new leader reads back what was delivered. Old logs have only the
+// events' messages.
 func TestDeliveryEvents(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatRelease1, cluster.FormatRelease3} {
+	for _, isOld := range []bool{true, false} {
 		r := newRig(t, nil)
-		r.apply(&cluster.SetFormat{Format: format})
 		want := deliveries{}
 		for _, f := range []fact{
 			{subject: "deployment/shop", value: "degraded " + revisionA, notice: notice{Deployment: "shop", Revision: revisionA}},
 			{subject: "status/shop/" + revisionA, value: "pending approval", status: commitStatus{revision: revisionA}},
 			{subject: driftSubject, value: "17"},
 		} {
-			index := r.apply(r.state.Downgrade(&cluster.RecordEvents{Events: []cluster.Event{deliveryEvent("ops", f)}}))
+			event := deliveryEvent("ops", f)
+			if isOld {
+				event.Notification = cluster.Notification{}
+			}
+			index := r.apply(&cluster.RecordEvents{Events: []cluster.Event{event}})
 			want[f.subject] = delivery{value: f.value, index: index}
 		}
 		got, err := loadDeliveries(r.state.Read())
 		if diff := cmp.Diff(map[string]deliveries{"ops": want}, got, cmp.AllowUnexported(delivery{})); diff != "" || err != nil {
-			t.Errorf("format %d: error %v (-want +got):\n%s", format, err, diff)
+			t.Errorf("old log: %t: error %v (-want +got):\n%s", isOld, err, diff)
 		}
 	}
 }

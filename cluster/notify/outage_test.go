@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/traffic"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -108,7 +107,6 @@ func faultOf(kind status.FaultKind, object string) status.Fault {
 func TestNoFaultHidesAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops", desired.NoticeDegraded)))
-		r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 		r.deployment(withFaults())
 		defer r.lead()()
 		const alarm, recovery = "*degraded* [prod] deployment shop at aa0000000000 is degraded",
@@ -170,7 +168,6 @@ func TestQuietOutageIsNotCalledOver(t *testing.T) {
 func TestFaultsAreEventsWithoutChannels(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
-		r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 		r.deployment(withFaults(faultOf(status.FaultReplicas, "web")))
 		for range 2 {
 			stop := r.lead()

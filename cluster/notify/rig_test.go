@@ -93,6 +93,7 @@ func newRig(t *testing.T, settings *desired.Notifications) *rig {
 		},
 		Node: node("n1", cluster.NodeReady),
 	})
+	r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	return r
 }
 

@@ -46,9 +46,7 @@ func TestOlderNodeIsNotAdmitted(t *testing.T) {
 	leader := &term{member: r.member, assessing: make(chan struct{}, 1)}
 	r.member.config.Version = "2"
 	r.apply(guardGenesis())
-	older := &rpc.JoinRequest{Name: "n2", Version: "813dd17", Format: cluster.FormatRelease1}
-	check(t, leader.checkJoinFormat(older))
-	r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
+	older := &rpc.JoinRequest{Name: "n2", Version: "1", Format: cluster.FormatNewest - 1}
 	if err := leader.checkJoinFormat(older); !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), "install jacod 2") {
 		t.Errorf("want a refusal, got %v", err)
 	}

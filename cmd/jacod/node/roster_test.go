@@ -45,6 +45,7 @@ func TestKnownMembers(t *testing.T) {
 		Meta: cluster.Meta{ID: "0123456789abcdef", Name: "test", CA: []byte("x"), Anchor: signing.Hash{1}, Repo: cluster.Repo{URL: "/r", Branch: "main"}},
 		Node: node(key("n1", "old:7000", 1)),
 	})
+	apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	apply(&cluster.UpdateNode{Node: node(key("n3", "c:7000", 3))})
 	knows("on the way", key("n1", "a:7000", 1), key("n2", "b:7000", 2), key("n3", "c:7000", 3))
 	close(r.catchUp.current)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -125,10 +126,18 @@ func newGuardRig(t *testing.T) *guardRig {
 	return r
 }
 
+// atNewestFormat returns the commands, and raises the log format after the command that creates the cluster.
+func atNewestFormat(commands []cluster.Command) []cluster.Command {
+	if len(commands) == 0 || commands[0].Kind() != cluster.KindInitCluster {
+		return commands
+	}
+	return slices.Insert(commands, 1, cluster.Command(&cluster.SetFormat{Format: cluster.FormatNewest}))
+}
+
 // apply applies commands as consecutive log entries.
 func (r *guardRig) apply(commands ...cluster.Command) {
 	r.t.Helper()
-	for _, command := range commands {
+	for _, command := range atNewestFormat(commands) {
 		r.index++
 		r.member.state.Apply(r.index, encoded(r.t, command))
 	}
@@ -176,7 +185,7 @@ func (r *guardRig) run() (stop func()) {
 func (r *guardRig) replace(commands ...cluster.Command) {
 	r.t.Helper()
 	other := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	for i, command := range commands {
+	for i, command := range atNewestFormat(commands) {
 		check(r.t, other.Apply(uint64(i+1), encoded(r.t, command)).Err)
 	}
 	var saved bytes.Buffer

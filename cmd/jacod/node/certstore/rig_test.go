@@ -111,6 +111,7 @@ func (r *certificateRig) form() {
 		Meta: cluster.Meta{ID: "0123456789abcdef", Name: "test", CA: []byte("x"), Anchor: signing.Hash{1}, Repo: cluster.Repo{URL: "/r", Branch: "main"}},
 		Node: first.record(cluster.NodeReady),
 	})
+	r.propose(first, &cluster.SetFormat{Format: cluster.FormatNewest})
 	for _, n := range r.nodes[1:] {
 		r.propose(first, &cluster.UpdateNode{Node: n.record(cluster.NodeReady)})
 		check(r.t, first.consensus.AddNonvoter(r.ctx, n.name, n.address))

@@ -94,6 +94,7 @@ func TestContactIsCurrent(t *testing.T) {
 	}
 	node := cluster.Node{Name: "n1", Address: "10.0.0.1:7000", CertificateKey: [32]byte{1}, State: cluster.NodeReady}
 	apply(&cluster.InitCluster{Meta: cluster.Meta{ID: "0123456789abcdef", Name: "test", CA: []byte("x"), Repo: cluster.Repo{URL: "/srv/x.git", Branch: "main", Owner: "n1"}, Anchor: [20]byte{1}}, Node: node})
+	apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	want("no leader has heard it", false)
 	c.confirmed, c.index = true, 2
 	want("its state is behind", false)

@@ -48,7 +48,7 @@ func newScrapeFixture(t *testing.T, replica http.HandlerFunc) *scrapeFixture {
 	}
 	init := clustertest.Init()
 	init.Meta.Pool = netip.MustParsePrefix("10.32.0.0/12")
-	f.Must(init)
+	f.Create(init)
 	f.Must(&cluster.UpdateNode{Node: clustertest.Node("node-2")})
 	f.Must(&cluster.UpdateNode{Node: clustertest.Node("node-3")}) // has no mesh address yet
 	for i, name := range []string{"node-1", "node-2"} {

@@ -89,6 +89,7 @@ func TestChunksFitObjectCount(t *testing.T) {
 		Meta: cluster.Meta{ID: "0123456789abcdef", Name: "test", CA: []byte("x"), Anchor: signing.Hash{1}, Repo: cluster.Repo{URL: "/r", Branch: "main"}},
 		Node: cluster.Node{Name: "n1", Address: "10.0.0.1:7000", CertificateKey: [32]byte{1}, State: cluster.NodeReady},
 	}))
+	check(t, apply(&cluster.SetFormat{Format: cluster.FormatNewest}))
 	var objects []cluster.StoredObject
 	for i := range 12_000 { // small objects, as in a tree of many tiny files
 		o := signing.Object{Type: signing.BlobObject, Data: fmt.Appendf(nil, "%d", i)}

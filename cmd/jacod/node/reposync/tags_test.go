@@ -25,7 +25,7 @@ func TestCheckRecorded(t *testing.T) {
 		{what: "during an election", signed: recovered, earlier: true, valid: true},
 		{what: "after a recovery with a wrong clock", from: recovered.AddDate(1, 0, 0), signed: recovered, valid: true},
 	} {
-		state, err := cluster.NewMemoryState(cluster.Records{Meta: cluster.Meta{Format: cluster.FormatRelease3, InitializedAt: created, ActionsFrom: tt.from}}, 1, created)
+		state, err := cluster.NewMemoryState(cluster.Records{Meta: cluster.Meta{Format: cluster.FormatNewest, InitializedAt: created, ActionsFrom: tt.from}}, 1, created)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -30,7 +30,6 @@ func TestClusterSecretsStayOnVoters(t *testing.T) {
 	key, err := NewPeerService(s.one, nil).UnitKey(t.Context(), "n2", identity.ClusterUnit)
 	check(t, err)
 	s.two.Units.known[identity.ClusterUnit] = key
-	s.apply(&cluster.SetFormat{Format: cluster.FormatRelease3})
 
 	encrypt := func(secret string) string {
 		encrypted, err := stage.Encrypt(key.Recipient(), []byte(secret))

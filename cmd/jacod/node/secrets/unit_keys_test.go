@@ -53,6 +53,7 @@ func newSealedState(t *testing.T) *sealedState {
 		Meta: cluster.Meta{ID: "0123456789abcdef", Name: "test", CA: []byte("x"), Anchor: signing.Hash{1}, Repo: cluster.Repo{URL: "/r", Branch: "main"}},
 		Node: record(s.one, "10.0.0.1:7000"),
 	})
+	s.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	s.apply(&cluster.UpdateNode{Node: record(s.two, "10.0.0.2:7000")})
 	s.apply(&cluster.ApplyPlan{Create: []cluster.Replica{{
 		ID: webReplica(), Deployment: "shop", Service: "web", Slot: 1, Serial: 1, Node: "n2", Revision: signing.Hash{1}, SpecHash: strings.Repeat("a", 64), Phase: cluster.Assigned,
@@ -128,7 +129,6 @@ func TestRetiredSecretLeavesTheCache(t *testing.T) {
 	item, err := identity.SealUnitSecret(rand.Reader, voters)
 	check(t, err)
 	s.apply(&cluster.PutSealed{Items: []cluster.SealedItem{item}})
-	s.apply(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	key := func() *identity.UnitKey { return rig.Must[*identity.UnitKey](t)(m.Units.key(t.Context(), "shop")) }
 	old := key().Recipient()
 
