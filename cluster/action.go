@@ -28,8 +28,7 @@ const (
 	EventExecEnded EventType = "exec-ended"
 )
 
-// ActionDetails holds the fields of a TagRequest for an action. They are written
-// from FormatRelease3 on.
+// ActionDetails holds the fields of a TagRequest for an action.
 type ActionDetails struct {
 	Service string // empty for a retry or a rollback
 	// Revision is the revision that a command runs in, that is retried, or that a rollback returns
@@ -159,7 +158,7 @@ func (m *Meta) ActionsValidFrom() time.Time {
 func (t *applier) cancelActions() error {
 	m := *metas().get(t.tables, single)
 	m.ActionsFrom, m.ModifyIndex, t.changed = t.proposed, t.index, true
-	m.Recovered = t.needFormat(FormatRelease4) == nil
+	m.Recovered = t.rules().recoveryCancelsRuns
 	for _, q := range tagRequests().list(t.tables, allRecords()) {
 		if q.Refused != "" || q.SignedAt.Add(RunRequestAge).Before(t.now) || !t.couldRepeat(&q) {
 			continue
@@ -174,14 +173,13 @@ func (t *applier) cancelActions() error {
 }
 
 // couldRepeat reports whether an accepted request may still take effect. After a recovery, it may
-// already have done so in the discarded log entries. Before FormatRelease4, the result is false for run
-// and backup tags.
+// already have done so in the discarded log entries.
 func (t *applier) couldRepeat(q *TagRequest) bool {
 	r := replicas().get(t.tables, q.Replica)
 	switch {
 	case q.Requests(q.Action()):
 		return q.BeganAt.IsZero() || r != nil && r.Phase.rank() < Running.rank()
-	case q.Action() != "" || t.needFormat(FormatRelease4) != nil:
+	case q.Action() != "" || !t.rules().recoveryCancelsRuns:
 		return false
 	case q.IsBackup():
 		return slices.ContainsFunc(q.Volumes, func(volume string) bool {

@@ -73,7 +73,7 @@ func withoutBodies(c Command) Command {
 // clockTime returns t.now, unless a clock that was ahead has stopped the log's time. Use it for a time that is displayed or
 // compared with a clock, and that orders no records.
 func (t *applier) clockTime() time.Time {
-	if t.needFormat(FormatRelease6) != nil {
+	if !t.rules().keepsClockTimes {
 		return t.now
 	}
 	return displayTime(t.now, t.proposed)

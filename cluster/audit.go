@@ -17,7 +17,7 @@ type AuditEntry struct {
 	// replaced by its size and SHA-256.
 	Received []byte
 	// Outcome is empty if the command was applied. For a refused command, Outcome is a refusalCode.
-	// In log formats before formatTypedReasons, it is the error's text.
+	// In old logs, it is the error's text.
 	Outcome string
 	// Previous is the Hash of the previous entry. It is zero in the first entry.
 	Previous [32]byte

@@ -2,7 +2,7 @@ package cluster
 
 import "errors"
 
-// refusalCode identifies why a command was refused. From formatTypedReasons on, the audit chain
+// refusalCode identifies why a command was refused. The audit chain
 // hashes the code instead of the error's text. Every node must derive the same code. Renaming a
 // code, or giving an existing error another code, therefore requires a new log format.
 type refusalCode string
@@ -90,9 +90,9 @@ func codeOf(refusal error) refusalCode {
 }
 
 // outcome returns the AuditEntry.Outcome for a refused command: the error's code, or the error's
-// text if the log format is older than formatTypedReasons.
+// text in an old log.
 func (t *applier) outcome(refusal error) string {
-	if t.needFormat(formatTypedReasons) != nil {
+	if !t.rules().outcomeIsCode {
 		return legacyOutcome(refusal)
 	}
 	return string(codeOf(refusal))

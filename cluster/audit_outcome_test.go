@@ -30,7 +30,7 @@ func TestOutcomeByFormat(t *testing.T) {
 		{&ApplyPlan{Stop: []string{"a"}}, "conflict: no replica a to stop", "conflict"},
 		{&AdmitNode{Token: "a"}, `token refused: there is no join token "a"`, "token-unknown"},
 	} {
-		for format, want := range map[uint32]string{FormatRelease1: test.text, formatRevocation: test.text, formatTypedReasons: test.code} {
+		for format, want := range map[uint32]string{FormatRelease1: test.text, formatTypedReasons - 1: test.text, formatTypedReasons: test.code} {
 			r := initializedAt(t, format)
 			var result Result
 			if test.command == nil {

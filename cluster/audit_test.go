@@ -213,20 +213,20 @@ func TestAuditFilter(t *testing.T) {
 		filter AuditFilter
 		want   []uint64
 	}{
-		{"all", AuditFilter{}, []uint64{1, 2, 3, 4, 5, 6}},
-		{"newest first", AuditFilter{NewestFirst: true}, []uint64{6, 5, 4, 3, 2, 1}},
+		{"all", AuditFilter{}, []uint64{1, 2, 3, 4, 5, 6, 7}},
+		{"newest first", AuditFilter{NewestFirst: true}, []uint64{7, 6, 5, 4, 3, 2, 1}},
 		{"limit", AuditFilter{Limit: 2}, []uint64{1, 2}},
-		{"newest two", AuditFilter{NewestFirst: true, Limit: 2}, []uint64{6, 5}},
-		{"after", AuditFilter{After: 4}, []uint64{5, 6}},
-		{"after, newest first", AuditFilter{After: 4, NewestFirst: true}, []uint64{6, 5}},
-		{"type", AuditFilter{Type: string(EventConverged)}, []uint64{5, 6}},
-		{"kind", AuditFilter{Type: string(KindRecordEvents)}, []uint64{5}},
-		{"deployment", AuditFilter{Deployment: "shop"}, []uint64{5}},
-		{"another deployment", AuditFilter{Deployment: "blog"}, []uint64{5}},
-		{"revision", AuditFilter{Revision: commit.Short()}, []uint64{1, 4, 5}},
-		{"actor", AuditFilter{Actor: "operator:uid:0@node-1"}, []uint64{6}},
-		{"since", AuditFilter{Since: start.Add(5 * time.Second)}, []uint64{5, 6}},
-		{"since, newest first", AuditFilter{Since: start.Add(5 * time.Second), NewestFirst: true}, []uint64{6, 5}},
+		{"newest two", AuditFilter{NewestFirst: true, Limit: 2}, []uint64{7, 6}},
+		{"after", AuditFilter{After: 5}, []uint64{6, 7}},
+		{"after, newest first", AuditFilter{After: 5, NewestFirst: true}, []uint64{7, 6}},
+		{"type", AuditFilter{Type: string(EventConverged)}, []uint64{6, 7}},
+		{"kind", AuditFilter{Type: string(KindRecordEvents)}, []uint64{6}},
+		{"deployment", AuditFilter{Deployment: "shop"}, []uint64{6}},
+		{"another deployment", AuditFilter{Deployment: "blog"}, []uint64{6}},
+		{"revision", AuditFilter{Revision: commit.Short()}, []uint64{1, 5, 6}},
+		{"actor", AuditFilter{Actor: "operator:uid:0@node-1"}, []uint64{7}},
+		{"since", AuditFilter{Since: start.Add(6 * time.Second)}, []uint64{6, 7}},
+		{"since, newest first", AuditFilter{Since: start.Add(6 * time.Second), NewestFirst: true}, []uint64{7, 6}},
 		{"nothing", AuditFilter{Deployment: "sho"}, nil},
 	}
 	for _, test := range tests {

@@ -8,7 +8,7 @@ import (
 // Backing describes where a Docker volume keeps its files. Docker sets it when it creates the volume, and ignores later
 // declarations. It omits the other driver options, which may hold passwords.
 type Backing struct {
-	Driver string // "" if the node has not reported the backing, as before FormatRelease6
+	Driver string // "" if the node has not reported the backing
 	Device string // the driver option "device"
 }
 

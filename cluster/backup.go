@@ -37,8 +37,6 @@ type Backup struct {
 	// Kept lists the times of this cluster's backups, newest first.
 	Kept []time.Time
 
-	// The fields below are written from formatLineage on.
-
 	// DockerName is the Docker name of the volume that was saved. Apply sets it.
 	DockerName string
 	// Entries lists the backups in the repository, newest first.
@@ -49,20 +47,14 @@ type Backup struct {
 	Warnings []BackupWarning
 
 	// Folder is the location of the newest backup's repository in the target, or "" for the shared
-	// repository. It is written from formatRevocation on.
+	// repository.
 	Folder string
 
-	// Listing is set if a node has read the target since the last backup. It is written from
-	// FormatRelease4 on.
+	// Listing is set if a node has read the target since the last backup.
 	Listing BackupListing
 
 	CreateIndex uint64
 	ModifyIndex uint64
-}
-
-// hasDetails reports whether the record uses fields that need formatLineage.
-func (b *Backup) hasDetails() bool {
-	return b.DockerName != "" || len(b.Entries) > 0 || b.Repository != "" || b.Place != "" || len(b.Warnings) > 0
 }
 
 // KindReportBackup is the kind of ReportBackup.
@@ -99,26 +91,8 @@ func (c *ReportBackup) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(formatBackups); err != nil {
-		return err
-	}
 	b := c.Backup
-	if b.hasDetails() {
-		if err := t.needFormat(formatLineage); err != nil {
-			return err
-		}
-	}
-	if b.Folder != "" {
-		if err := t.needFormat(formatRevocation); err != nil {
-			return err
-		}
-	}
-	if FormatOf(c) >= FormatRelease4 {
-		if err := t.needFormat(FormatRelease4); err != nil {
-			return err
-		}
-	}
-	if t.hasLineage() {
+	if t.rules().hasLineage {
 		b.DockerName = c.DockerName
 	}
 	if err := checkKey(ServiceKey{b.Deployment, b.Volume}); err != nil {
@@ -134,7 +108,7 @@ func (c *ReportBackup) apply(t *applier) error {
 		if b.Volume != c.Node || nodes().get(t.tables, c.Node) == nil {
 			return fmt.Errorf("%w: node %s does not have what node %s keeps of the cluster", ErrConflict, c.Node, b.Volume)
 		}
-	} else if t.hasLineage() {
+	} else if t.rules().hasLineage {
 		if err := t.checkBackupOwner(c.Node, c.DockerName, DataName{b.Deployment, b.Volume}); err != nil {
 			return err
 		}
@@ -200,7 +174,7 @@ func (r *decoder) backup(m *jacov1.Backup) Backup {
 }
 
 // checkBackupOwner checks that a node which reports a backup holds the volume's live copy (the copy
-// that services use), or the host path. The error wraps ErrConflict. The check applies from formatLineage on.
+// that services use), or the host path. The error wraps ErrConflict.
 //
 // The state machine cannot read compose files, so it cannot always map a name to a volume. Two
 // other checks cover that gap: the leader, which has the files, calls HoldsVolume before proposing,

@@ -79,7 +79,7 @@ type BackupEntry struct {
 	// DockerName is the Docker name of the volume that was saved. Only ReportBackupList sets it.
 	DockerName string
 	// Environment is the environment in which another cluster saved the volume, or "" if it is unknown or that
-	// cluster had none. It is written from FormatRelease5 on.
+	// cluster had none.
 	Environment string
 }
 

@@ -75,9 +75,6 @@ func (c *ReportBackupList) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(FormatRelease4); err != nil {
-		return err
-	}
 	if err := checkKey(ServiceKey{c.Name.Deployment, c.Name.Volume}); err != nil {
 		return fmt.Errorf("backups of a volume: %w", err)
 	}
@@ -121,9 +118,6 @@ func (*ReportBackupChoice) Kind() CommandKind { return KindReportBackupChoice }
 
 func (c *ReportBackupChoice) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
-		return err
-	}
-	if err := t.needFormat(FormatRelease4); err != nil {
 		return err
 	}
 	old := volumes().get(t.tables, VolumeKey(c.Node, c.DockerName))

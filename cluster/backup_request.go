@@ -77,7 +77,7 @@ func FindBackupResult(all []BackupResult, name DataName, cause BackupCause) Back
 }
 
 // ReportBackupResult records a BackupResult. A success is final: later reports for the same cause
-// are ignored. The command needs formatLineage.
+// are ignored.
 //
 // Apply returns ErrInvalid if:
 //   - a name is invalid;
@@ -109,9 +109,6 @@ func (r *BackupResult) key() string {
 
 func (c *ReportBackupResult) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
-		return err
-	}
-	if err := t.needFormat(formatLineage); err != nil {
 		return err
 	}
 	r := c.Result

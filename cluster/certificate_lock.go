@@ -25,8 +25,8 @@ const (
 type CertificateLock struct {
 	Name string
 	Node string
-	// Session distinguishes lock holders on the same node. In this version, the edge process keeps
-	// its session when it restarts. In earlier versions, each edge process had a new session.
+	// Session distinguishes lock holders on the same node. The edge process keeps its session when it
+	// restarts.
 	Session string
 	// Token is the fencing token: the raft index of the entry that granted the lock. A later holder
 	// has a greater token.
@@ -58,7 +58,7 @@ type LockCertificates struct {
 	// must be between MinCertificateLease and MaxCertificateLease.
 	Lease   time.Duration
 	Acquire string             // name of the lock to acquire, or ""
-	Renew   []CertificateFence // sent only by earlier versions; this version uses a long lease instead
+	Renew   []CertificateFence // set only in old logs
 	Release []CertificateFence
 }
 

@@ -95,37 +95,6 @@ func (a *AdvanceRevision) apply(t *applier) error {
 	return claims().put(t.tables, c)
 }
 
-// RulesOf returns the version of the approval rules that applies to claims made under the given log
-// format.
-func RulesOf(format uint32) signing.Rules {
-	switch {
-	case format >= FormatRelease8:
-		return signing.RulesRelease8
-	case format >= FormatRelease7:
-		return signing.RulesRelease7
-	case format >= FormatRelease6:
-		return signing.RulesRelease6
-	case format >= FormatRelease5:
-		return signing.RulesRelease5
-	case format >= FormatRelease4:
-		return signing.RulesChanges
-	case format >= FormatRelease3:
-		return signing.RulesFleetSize
-	case format >= formatRevocation:
-		return signing.RulesSections
-	}
-	return signing.RulesWholeFile
-}
-
-// VerifyOptions returns the options for verifying commits and tags under a version of the rules.
-func VerifyOptions(rules signing.Rules, now time.Time, branch string, tags []signing.Hash) signing.Options {
-	options := signing.Options{Now: now, Branch: branch, Tags: tags, Rules: rules, Sections: desired.ClusterSections, Images: DeclaredImages}
-	if rules >= signing.RulesChanges {
-		options.Sections, options.Images = desired.ClusterSectionsBudgeted, budgetedImages
-	}
-	return options
-}
-
 // checkTags checks that a claim's tags are within the limit, sorted, unique and stored.
 func (t *applier) checkTags(c Claim) error {
 	if len(c.Tags) > MaxClaimTags {
@@ -151,12 +120,12 @@ func (c *Claim) Repeats(next Claim) bool {
 		slices.Equal(c.Tags, next.Tags)
 }
 
-// DeclaredImages is the signing.ImageReader of the rules before signing.RulesChanges.
+// DeclaredImages is the signing.ImageReader of the rules before release 0.4.
 func DeclaredImages(files fs.FS, deployment, folder, environment string) ([]signing.DeclaredImage, error) {
 	return asDeclared(desired.ServiceImages(files, deployment, "deployments/"+folder, environment))
 }
 
-// budgetedImages is the signing.ImageReader of signing.RulesChanges.
+// budgetedImages is like DeclaredImages, but limits the cost of reading the files.
 func budgetedImages(files fs.FS, deployment, folder, environment string) ([]signing.DeclaredImage, error) {
 	return asDeclared(desired.ServiceImagesBudgeted(files, deployment, "deployments/"+folder, environment))
 }

@@ -292,8 +292,7 @@ func (w *encoder) event(e Event) *jacov1.Event {
 		Type: string(e.Type), Node: e.Node, Deployment: e.Deployment, Service: e.Service,
 		Replica: e.Replica, Revision: w.hash(e.Revision), Message: w.text(e.Message), Epoch: e.Epoch,
 	}
-	// Omit these nested messages when they are empty. An older node stops applying the log when it
-	// meets an unknown field, even an empty one.
+	// Omit these nested messages when they are empty, because FormatOf counts a field that is present.
 	if t := e.Timing; t != (ClaimTiming{}) {
 		m.Timing = &jacov1.ClaimTiming{Claim: t.Claim, Timely: t.Timely, Detail: w.text(t.Detail)}
 	}

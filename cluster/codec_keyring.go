@@ -7,8 +7,7 @@ func (k *Keyring) isEmpty() bool {
 	return len(k.CAs) == 0 && k.NextCA.Generation == 0 && k.Secret.Generation == 0
 }
 
-// keyring encodes k. It returns nil for an empty keyring, so that versions older than
-// formatRevocation can still read the record.
+// keyring encodes k. It returns nil for an empty keyring.
 func (w *encoder) keyring(k Keyring) *jacov1.Keyring {
 	if k.isEmpty() {
 		return nil

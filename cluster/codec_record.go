@@ -212,8 +212,7 @@ func (r *decoder) service(m *jacov1.Service) Service {
 	}
 }
 
-// slotMove encodes v. It returns nil for the zero value, so that versions older than
-// formatTypedReasons can still read the record.
+// slotMove encodes v. It returns nil for the zero value.
 func (w *encoder) slotMove(v SlotMove) *jacov1.SlotMove {
 	if v == (SlotMove{}) {
 		return nil

@@ -217,9 +217,9 @@ type ApplyPlan struct {
 	Blocks          []NodeBlock        // blocks to allocate to nodes
 	Slices          []Slice            // slices to create; Apply sets the indexes
 	DropSlices      []SliceKey         // slices to release, before Slices are created
-	Volumes         []Volume           // complete records to store, from formatVolumes on; Apply sets CreatedAt, Since and the indexes
-	HostPaths       []HostPath         // complete records to store, from FormatRelease4 on
-	Checks          []CheckChange      // from FormatRelease8 on
+	Volumes         []Volume           // complete records to store; Apply sets CreatedAt, Since and the indexes
+	HostPaths       []HostPath         // complete records to store
+	Checks          []CheckChange
 }
 
 // NodeBlock allocates a block of the address pool to a node.
@@ -280,7 +280,7 @@ type ReplicaReport struct {
 	ID          string
 	Phase       Phase
 	Reason      string
-	ReasonCode  ReplicaReason // the kind of Reason; see ForFormat
+	ReasonCode  ReplicaReason // the kind of Reason
 	ContainerID string
 	ImageDigest string
 	Address     string

@@ -18,8 +18,8 @@ import (
 )
 
 // Limits on the content of one unit, and on the trust files; see docs/deploy/fleet-repository.md. Package desired
-// applies the same limits, and refuses to compile a deployment that exceeds them. Before
-// signing.RulesFleetSize, they also apply to all content together.
+// applies the same limits, and refuses to compile a deployment that exceeds them. See also
+// limitsAllContent.
 const (
 	MaxContentBytes = desired.MaxTotalBytes
 	MaxContentFiles = desired.MaxFiles
@@ -29,8 +29,8 @@ const (
 // maxReusableBytes limits the encoded file lists that a Content keeps in memory.
 const maxReusableBytes = 64 << 20
 
-// ErrContentTooLarge is returned if the trust files exceed a limit or, before
-// signing.RulesFleetSize, if all deployable files together do. Every node reaches the same result.
+// ErrContentTooLarge is returned if the trust files exceed a limit or, under the earliest
+// rules, if all deployable files together do. Every node reaches the same result.
 var ErrContentTooLarge = errors.New("too large")
 
 // Content is the digest of a position, with the intermediate results that let ReadContent skip the
@@ -66,7 +66,7 @@ type unitContent struct {
 // git's tree order. A single unit that exceeds the limits can never run. Its files are replaced by
 // the string "too-large" and its tree id, and do not count toward the overall limits.
 func ContentDigest(src signing.Source, p signing.Position) ([32]byte, error) {
-	content, err := ReadContent(src, p, signing.RulesFleetSize, nil)
+	content, err := ReadContent(src, p, RulesOf(FormatNewest), nil)
 	if err != nil {
 		return [32]byte{}, err
 	}
@@ -94,7 +94,7 @@ func ReadContent(src signing.Source, p signing.Position, rules signing.Rules, pr
 			continue
 		}
 		read, err := previous.unit(src, name, unit.Tree)
-		if err == nil && rules < signing.RulesFleetSize {
+		if err == nil && limitsAllContent(rules) {
 			err = w.count(name, read.files, read.bytes)
 		}
 		if err != nil {

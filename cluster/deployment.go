@@ -22,16 +22,6 @@ func (t *applier) putDeployment(d DeploymentStatus) error {
 	if err := checkName("deployment", d.Name); err != nil {
 		return err
 	}
-	if !d.RolledBack.IsZero() {
-		if err := t.needFormat(formatRollback); err != nil {
-			return err
-		}
-	}
-	if len(d.Kept) > 0 {
-		if err := t.needFormat(formatLineage); err != nil {
-			return err
-		}
-	}
 	d.CreateIndex, d.ModifyIndex = t.index, t.index
 	var request RunID
 	if old := deployments().get(t.tables, d.Name); old != nil {

@@ -6,7 +6,7 @@ import (
 )
 
 // The errors of applying a command and of reading the state. A refused command changes nothing but
-// the audit log. Before formatTypedReasons, the audit chain hashes the text of the refusal, so the
+// the audit log. In old logs, the audit chain hashes the text of the refusal, so the
 // texts in testdata/apply_errors.txt must not change. Later formats hash a refusalCode.
 var (
 	// ErrUnknownCommand is returned when an entry contains a command, field or value that this

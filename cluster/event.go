@@ -62,8 +62,7 @@ type Event struct {
 	Revision   signing.Hash
 	Message    string
 
-	// The fields below are stored from formatTypedReasons on. Snapshot.Events derives them for
-	// older events.
+	// Snapshot.Events derives the fields below for the events of old logs, which lack them.
 
 	// Timing is set in an EventLeaderMisbehaviour that is about the timestamp of a claim.
 	Timing ClaimTiming `json:",omitzero"`
@@ -114,11 +113,8 @@ func (c *RecordEvents) apply(t *applier) error {
 			return fmt.Errorf("%w: an event needs a type", ErrInvalid)
 		}
 	}
-	if t.needFormat(FormatRelease3) == nil && slices.ContainsFunc(c.Events, func(e Event) bool { return e.Type == EventRecovered }) {
+	if t.rules().recoveryCancelsActions && slices.ContainsFunc(c.Events, func(e Event) bool { return e.Type == EventRecovered }) {
 		return t.cancelActions()
-	}
-	if slices.ContainsFunc(c.Events, Event.hasTypedFields) {
-		return t.needFormat(formatTypedReasons)
 	}
 	return nil
 }
@@ -131,8 +127,7 @@ const (
 	EventPromotionOverridden EventType = "promotion-overridden"
 )
 
-// EventManualExec reports that a command was started in a container with docker exec. A leader that
-// cannot read FormatRelease3 refuses this type from other nodes.
+// EventManualExec reports that a command was started in a container with docker exec.
 const EventManualExec EventType = "docker-exec"
 
 // The events for a service whose replicas fail their requests; see package traffic.
@@ -151,6 +146,5 @@ const (
 // EventReplicaReplaced reports that a replica is stopped and replaced, because it stays unhealthy.
 const EventReplicaReplaced EventType = "replica-replaced"
 
-// EventBooted reports that a node has started again after its machine was shut down or lost power. A leader that cannot
-// read FormatRelease8 refuses this type from other nodes.
+// EventBooted reports that a node has started again after its machine was shut down or lost power.
 const EventBooted EventType = "booted"

@@ -33,7 +33,7 @@ type RetireEvidence struct {
 func (*RetireEvidence) Kind() CommandKind { return KindRetireEvidence }
 
 func (c *RetireEvidence) apply(t *applier) error {
-	if err := t.needFormat(FormatRelease3); err != nil {
+	if err := t.initialized(); err != nil {
 		return err
 	}
 	previous := lastSegment(t.tables, EvidenceSegment)

@@ -88,10 +88,6 @@ func TestRetireEvidenceRefusals(t *testing.T) {
 			t.Errorf("%s: %v", name, result.Err)
 		}
 	}
-	old := clustertest.NewSignedRigAt(t, clustertest.Init(), cluster.FormatRelease1)
-	if result := old.Apply(&cluster.RetireEvidence{Claim: 1}); !errors.Is(result.Err, cluster.ErrConflict) {
-		t.Errorf("in an older format: %v", result.Err)
-	}
 }
 
 // The node stops after it has written the segment, and before the entry counts as applied.

@@ -7,21 +7,36 @@ import (
 	"testing"
 )
 
-// TestPermits checks that a command is not permitted until its log format is in force.
+// TestPermits checks that a log below FormatOldest permits only the raise.
 func TestPermits(t *testing.T) {
-	r := initializedAt(t, FormatRelease1)
-	report := &ReportVolumes{Node: "node-1"}
-	if err := r.state.Permits(report); !errors.Is(err, ErrFormat) {
-		t.Errorf("before its format is in force: %v, want %v", err, ErrFormat)
+	if err := newRig(t).state.Permits(testInit()); err != nil {
+		t.Errorf("a new cluster: %v", err)
 	}
-	for _, c := range []Command{&ApplyPlan{}, &SetFormat{Format: FormatNewest}} {
-		if err := r.state.Permits(c); err != nil {
-			t.Errorf("%s: %v", c.Kind(), err)
+	commands := []Command{&ApplyPlan{}, &ReportVolumes{Node: "node-1"}, testInit()}
+	for _, format := range []uint32{FormatRelease1, FormatOldest - 1} {
+		r := initializedAt(t, format)
+		for _, c := range commands {
+			if err := r.state.Permits(c); !errors.Is(err, ErrFormat) {
+				t.Errorf("%s in format %d: %v, want %v", c.Kind(), format, err, ErrFormat)
+			}
+		}
+		raise := &SetFormat{Format: FormatOldest}
+		if err := r.state.Permits(raise); err != nil {
+			t.Errorf("the raise from format %d: %v", format, err)
+		}
+		r.must(raise)
+		for _, c := range commands {
+			if err := r.state.Permits(c); err != nil {
+				t.Errorf("%s after the raise: %v", c.Kind(), err)
+			}
 		}
 	}
-	r.must(&SetFormat{Format: FormatNewest})
-	if err := r.state.Permits(report); err != nil {
-		t.Errorf("once it is in force: %v", err)
+}
+
+func TestFormatOnlyRises(t *testing.T) {
+	r := initialized(t)
+	if r.must(&SetFormat{Format: FormatRelease1}); r.state.Read().Format() != FormatNewest {
+		t.Errorf("the format went back to %d", r.state.Read().Format())
 	}
 	if result := r.apply(&SetFormat{Format: FormatNewest + 1}); !Stops(result.Err) {
 		t.Errorf("a format that this build does not know: %v", result.Err)

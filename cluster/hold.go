@@ -10,7 +10,7 @@ import (
 // Hold records why the newest revision of a deployment must not start on its data. It is independent of the
 // deployment's rollback, because a revision that never started ends no rollback.
 //
-// Before FormatRelease7, the log stores a hold in the fields of a rollback, and so cannot store both.
+// Old logs store a hold in the fields of a rollback; see withHoldAsRollback.
 type Hold struct {
 	// Revision is the held revision, in whose place an earlier revision runs. It is zero if no earlier
 	// revision replaces the held revision. Only Awaits is then set.
@@ -19,7 +19,6 @@ type Hold struct {
 	// NeedsCommit is the first service whose wait only a commit can end, or "".
 	NeedsCommit string
 	// Awaits lists the Docker volumes and host paths that the hold protects; see Binding.
-	// It is written from FormatRelease5 on.
 	Awaits []string
 }
 
@@ -44,7 +43,7 @@ func (d DeploymentStatus) withRollbackAsHold() DeploymentStatus {
 }
 
 // deployment encodes a status. It uses the old form of a hold if that form loses nothing. A record that was
-// stored in an older format is therefore encoded to the same bytes, which older versions can read.
+// stored in an older format is therefore encoded to the same bytes.
 func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 	if old := v.withHoldAsRollback(); reflect.DeepEqual(old.withRollbackAsHold(), v) {
 		m := w.deploymentWithoutHold(old)

@@ -10,7 +10,7 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// HostPath records one host path on one node, from FormatRelease4 on. The node reports the path's
+// HostPath records one host path on one node. The node reports the path's
 // content, and the scheduler records its writers. A record with writers outlives their services and
 // the node's membership.
 type HostPath struct {
@@ -18,7 +18,7 @@ type HostPath struct {
 	Path string
 	// Content is the result of the node's last check, or "" before the first check.
 	Content PathContent
-	// IsFile is true if that check found a regular file with content. It is written from FormatRelease8 on.
+	// IsFile is true if that check found a regular file with content.
 	IsFile bool
 	// Claim is the number of the newest claim that the node had verified at that check. It is 0 if
 	// another machine may have taken the node's name since.
@@ -42,7 +42,7 @@ type PathWriter struct {
 	// the node. It is 0 if the slot ran there before the path was recorded.
 	Since  uint64
 	Writer Writer
-	// ReleasedAt is when the branch stopped declaring the service. It is written from FormatRelease6 on.
+	// ReleasedAt is when the branch stopped declaring the service.
 	ReleasedAt time.Time
 }
 
@@ -181,9 +181,6 @@ func (s *Snapshot) HostPathsVersion() Version { return hostPaths().version(s.tab
 
 // putHostPath creates or replaces the record of a host path.
 func (t *applier) putHostPath(h HostPath) error {
-	if err := t.needFormat(FormatRelease4); err != nil {
-		return err
-	}
 	if !path.IsAbs(h.Path) || len(h.Path) > desired.MaxHostPath {
 		return fmt.Errorf("%w: a host path of node %q is too long or not absolute", ErrInvalid, h.Node)
 	}

@@ -38,9 +38,9 @@ func BackupSource(all []Volume, paths []HostPath, deployment string, v *desired.
 }
 
 // holdsPathOf reports whether a backup's name and Docker name belong to a host path to which the
-// deployment writes on a node. It is false before FormatRelease5.
+// deployment writes on a node.
 func (t *applier) holdsPathOf(node, engine string, name DataName) bool {
-	if t.needFormat(FormatRelease5) != nil || desired.VolumeFrom(engine) != name.String() {
+	if !t.rules().backsUpHostPaths || desired.VolumeFrom(engine) != name.String() {
 		return false
 	}
 	return slices.ContainsFunc(hostPaths().list(t.tables, indexed("node", node)), func(h HostPath) bool {

@@ -17,8 +17,7 @@ const (
 	SealedRestorePasswords = "restore-passwords"
 )
 
-// Keyring records the rotations of the cluster's own keys. It is empty until the first rotation,
-// and is written from formatRevocation on.
+// Keyring records the rotations of the cluster's own keys. It is empty until the first rotation.
 type Keyring struct {
 	// CAs lists the successors of Meta.CA, oldest first. The last one is the current CA.
 	CAs []CA

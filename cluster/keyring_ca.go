@@ -64,7 +64,7 @@ type ReportKeys struct {
 func (*ReportKeys) Kind() CommandKind { return KindReportKeys }
 
 func (c *RotateCA) apply(t *applier) error {
-	if err := t.needFormat(formatRevocation); err != nil {
+	if err := t.initialized(); err != nil {
 		return err
 	}
 	meta := metas().get(t.tables, single)
@@ -151,7 +151,7 @@ func (t *applier) revokeJoinTokens() error {
 }
 
 func (c *ReportKeys) apply(t *applier) error {
-	if err := t.needFormat(formatRevocation); err != nil {
+	if err := t.initialized(); err != nil {
 		return err
 	}
 	next, old := metas().get(t.tables, single).Keys.NextCA, nodes().get(t.tables, c.Node)

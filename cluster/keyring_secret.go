@@ -81,7 +81,7 @@ type ReportBackupKeyRead struct {
 func (*ReportBackupKeyRead) Kind() CommandKind { return KindReportBackupKeyRead }
 
 func (c *RotateSecret) apply(t *applier) error {
-	if err := t.needFormat(formatRevocation); err != nil {
+	if err := t.initialized(); err != nil {
 		return err
 	}
 	keys := metas().get(t.tables, single).Keys
@@ -114,7 +114,7 @@ func (c *RotateSecret) apply(t *applier) error {
 }
 
 func (c *ReportBackupKeyRead) apply(t *applier) error {
-	if err := t.needFormat(formatRevocation); err != nil {
+	if err := t.initialized(); err != nil {
 		return err
 	}
 	keys := metas().get(t.tables, single).Keys

@@ -11,12 +11,11 @@ import (
 // Before formatTypedReasons, the log stored some facts only in sentences that code parsed. This
 // file has those sentences, and all code that parses them. Other code reads typed fields.
 //
-// Never edit the texts. Old logs and backups contain them, and the older nodes of a cluster that is
-// being upgraded still write and parse them. TestLegacyText pins every string literal in this file
-// and in any file named legacy_text_*.go.
+// Never edit the texts. Old logs and backups contain them. TestLegacyText pins every string
+// literal in this file and in any file named legacy_text_*.go.
 //
-// Fields are derived when a record is read, and are never stored. The state and its snapshots must
-// stay identical to those of older nodes.
+// Fields are derived when a record is read, and are never stored. Every node must have the same
+// state, whichever version applied the log.
 
 // legacyOutcome returns the AuditEntry.Outcome of a refused command before formatTypedReasons. The
 // audit chain hashes it, so the errors that are listed in testdata/apply_errors.txt must keep their
@@ -32,13 +31,7 @@ const (
 	NodeReasonClock = "its clock is "
 )
 
-func (n Node) hasTypedFields() bool { return n != n.WithoutTypedFields() }
-
-// WithoutTypedFields returns n as the formats before formatTypedReasons store it.
-func (n Node) WithoutTypedFields() Node {
-	n.Cause, n.ClockWarning = "", ""
-	return n
-}
+func (n Node) hasTypedFields() bool { return n.Cause != "" || n.ClockWarning != "" }
 
 // WithLegacyFields fills in Cause and ClockWarning by parsing Reason. It returns n unchanged if
 // either field is already set.
@@ -111,8 +104,7 @@ func (e Event) withoutTypedFields() Event {
 }
 
 // WithLegacyFields fills in the typed fields of e by parsing Message, unless a typed field is
-// already set. This is needed in every log format, because Downgrade may strip the fields just
-// before the format is raised.
+// already set.
 func (e Event) WithLegacyFields() Event {
 	switch {
 	case e.hasTypedFields():

@@ -2,8 +2,8 @@ package cluster
 
 import "strings"
 
-// Before FormatRelease5, the waits below are stored with the code "other", and only their texts identify
-// them. Released versions of `jaco bootstrap import` parse the same texts. Never edit them; see legacy_text.go.
+// Records from before release 0.5 store the waits below with the code "other", and only their texts identify
+// them. Never edit the texts; see legacy_text.go.
 
 // WaitsForCutover is part of the text of a ReplicaCutover reason.
 const WaitsForCutover = "waiting for the cutover"

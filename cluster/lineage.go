@@ -9,7 +9,7 @@ import (
 // Origin is how a copy of a volume was created.
 type Origin string
 
-// The origins of a copy. Records written before formatLineage have none.
+// The origins of a copy. Records of release 0.2 have none.
 const (
 	OriginEmpty  Origin = "empty"
 	OriginBackup Origin = "backup"    // restored by x-jaco-restore or by a failover
@@ -18,8 +18,7 @@ const (
 	OriginFound  Origin = "found" // reported by a node; this cluster did not create it
 )
 
-// Lineage records where the data of one copy of a volume came from. It is written from
-// formatLineage on.
+// Lineage records where the data of one copy of a volume came from.
 type Lineage struct {
 	Origin Origin
 	// Parent names the source of the data, for display. After a move, it is the source copy as
@@ -107,7 +106,7 @@ func (v *Volume) contains(other *Volume) bool {
 	case v.DockerName != other.DockerName || v.Node == other.Node || !v.GivenUp.IsZero() || !other.IsCopy():
 		return false
 	case other.Branch == 0:
-		// A copy from before formatLineage has no branch. If it is unfinished, its data is a subset
+		// A copy of release 0.2 has no branch. If it is unfinished, its data is a subset
 		// of the copy that services use.
 		return other.State == VolumeCopying && v.State == VolumePresent
 	case other.Branch != v.Branch:

@@ -68,7 +68,7 @@ func memberCases() []memberCase {
 		{"a removal", &RemoveNode{Name: "node-2"}, nil},
 		{"the removal of nobody", &RemoveNode{Name: "node-9"}, nil},
 
-		{"a transition", &UpdateNode{Node: suspect, Expect: 2}, nil},
+		{"a transition", &UpdateNode{Node: suspect, Expect: 3}, nil},
 		{"a transition of what has moved on", &UpdateNode{Node: suspect, Expect: 1}, ErrConflict},
 		{"a transition of nobody", &UpdateNode{Node: testNode("node-9"), Expect: 3}, ErrConflict},
 		{"a loss on a node that answers", &ApplyPlan{Lose: []string{testReplica(1, 1).ID}}, ErrConflict},

@@ -64,7 +64,7 @@ func validClusterID(id string) bool {
 // Era describes the period for which the cluster's state is complete.
 type Era struct {
 	ID string // the cluster's id
-	// Since is when the cluster was created, switched to FormatRelease3, or last recovered or restored.
+	// Since is when the cluster was created, upgraded from release 0.1 or 0.2, or last recovered or restored.
 	Since     time.Time
 	Recovered bool
 }

@@ -153,11 +153,6 @@ func (t *applier) putNode(n Node) error {
 	default:
 		return fmt.Errorf("%w: node %s: state %q", ErrInvalid, n.Name, n.State)
 	}
-	if n.hasTypedFields() {
-		if err := t.needFormat(formatTypedReasons); err != nil {
-			return err
-		}
-	}
 	n.CreateIndex, n.ModifyIndex, n.Since = t.index, t.index, t.now
 	if old := nodes().get(t.tables, n.Name); old != nil {
 		n.CreateIndex, n.ModifyIndex = old.CreateIndex, old.ModifyIndex

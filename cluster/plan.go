@@ -13,11 +13,6 @@ func (p *ApplyPlan) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if p.hasTypedReasons() {
-		if err := t.needFormat(formatTypedReasons); err != nil {
-			return err
-		}
-	}
 	for _, e := range p.Expect {
 		if err := t.expect(e); err != nil {
 			return err

@@ -41,8 +41,7 @@ func (s PortSet) Has(port uint16) bool {
 	return false
 }
 
-// PortState is a node's report on the ports of a replica that routes use. It is stored from
-// formatServing on. A port that is neither open nor closed has not been checked, and gets traffic.
+// PortState is a node's report on the ports of a replica that routes use. A port that is neither open nor closed has not been checked, and gets traffic.
 type PortState struct {
 	// Reported distinguishes a report without ports from no report.
 	Reported bool
@@ -71,9 +70,4 @@ func (s PortState) Describe(port uint16) string {
 			strings.ReplaceAll(string(others), ",", ", ") + " instead; check the route's port in jaco.yaml"
 	}
 	return text + ": the container does not listen on any port"
-}
-
-// hasPorts reports whether a report has a PortState.
-func (c *ReportReplicas) hasPorts() bool {
-	return slices.ContainsFunc(c.Reports, func(p ReplicaReport) bool { return p.Ports != PortState{} })
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 )
@@ -79,16 +78,10 @@ func (t *applier) createReplica(r Replica) error {
 	if nodes().get(t.tables, r.Node) == nil {
 		return fmt.Errorf("%w: replica %s: no node %q", ErrConflict, r.ID, r.Node)
 	}
-	if !r.Due.IsZero() {
-		if err := t.needFormat(formatJobs); err != nil {
-			return err
-		}
-	}
 	if err := t.beginRun(&r); err != nil {
 		return err
 	}
-	if t.needFormat(formatServing) != nil {
-		// Earlier versions drop this field, and every version must compute the same state.
+	if !t.rules().keepsRestarts {
 		r.Restarts = Restarts{}
 	}
 	t.changed = true
@@ -168,21 +161,6 @@ func (t *applier) removeReplica(id string) error {
 func (c *ReportReplicas) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
-	}
-	if c.hasTypedReasons() {
-		if err := t.needFormat(formatTypedReasons); err != nil {
-			return err
-		}
-	}
-	if c.hasPorts() || c.hasStartPeriods() {
-		if err := t.needFormat(formatServing); err != nil {
-			return err
-		}
-	}
-	if c.hasChecks() {
-		if err := t.needFormat(FormatRelease8); err != nil {
-			return err
-		}
 	}
 	for _, report := range c.Reports {
 		old := replicas().get(t.tables, report.ID)
@@ -306,9 +284,4 @@ func (p Phase) rank() int {
 	default: // the final phases
 		return 5
 	}
-}
-
-// hasStartPeriods reports whether a report has a StartPeriod.
-func (c *ReportReplicas) hasStartPeriods() bool {
-	return slices.ContainsFunc(c.Reports, func(p ReplicaReport) bool { return p.StartPeriod != 0 })
 }

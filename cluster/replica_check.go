@@ -3,13 +3,12 @@ package cluster
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// CheckState is a node's report on the x-jaco-healthcheck of a running replica. It is written from FormatRelease8 on.
+// CheckState is a node's report on the x-jaco-healthcheck of a running replica.
 type CheckState struct {
 	// Responds is set while the replica is Unhealthy, but responds to its check, for example with status 503.
 	Responds bool
@@ -50,9 +49,6 @@ func withCheck(r Replica, c CheckChange, now time.Time) Replica {
 }
 
 func (t *applier) changeCheck(c CheckChange) error {
-	if err := t.needFormat(FormatRelease8); err != nil {
-		return err
-	}
 	if c.Revision.IsZero() || c.SpecHash == "" {
 		return fmt.Errorf("%w: the new healthcheck of replica %s has no revision or spec", ErrInvalid, c.Replica)
 	}
@@ -64,9 +60,4 @@ func (t *applier) changeCheck(c CheckChange) error {
 	r.ModifyIndex = t.index
 	t.changed = true
 	return replicas().put(t.tables, r)
-}
-
-// hasChecks reports whether a report has a CheckState.
-func (c *ReportReplicas) hasChecks() bool {
-	return slices.ContainsFunc(c.Reports, func(p ReplicaReport) bool { return p.Check != CheckState{} })
 }

@@ -31,9 +31,6 @@ func (c *MoveRepo) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(formatMoves); err != nil {
-		return err
-	}
 	if c.URL == "" {
 		return fmt.Errorf("%w: a cluster needs a repository", ErrInvalid)
 	}

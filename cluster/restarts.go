@@ -22,11 +22,11 @@ func RestartBackoff(attempts int) time.Duration {
 }
 
 // EventReplicaCrashed reports that a container exited although it should have kept running or
-// succeeded. Nodes record it from formatServing on.
+// succeeded.
 const EventReplicaCrashed EventType = "replica-crashed"
 
 // Restarts summarizes the earlier replicas in a slot that ran the same spec and exited on their own,
-// stayed unhealthy or were lost with their node. It is stored from formatServing on.
+// stayed unhealthy or were lost with their node.
 type Restarts struct {
 	Count int
 	Since time.Time // when the first of those replicas ended

@@ -78,8 +78,8 @@ func (t *applier) addSegment(s Segment, body []byte) error {
 	if err := t.putSegment(s, body); err != nil {
 		return err
 	}
-	if t.needFormat(FormatRelease3) != nil {
-		return nil // older versions cannot read catalogs
+	if !t.rules().packsSegments {
+		return nil
 	}
 	return t.foldSegments(s.Kind)
 }
@@ -88,7 +88,7 @@ func (t *applier) addSegment(s Segment, body []byte) error {
 func (t *applier) putSegment(s Segment, body []byte) (err error) {
 	s.Hash = sha256.Sum256(body)
 	file := body
-	if t.needFormat(FormatRelease3) == nil {
+	if t.rules().packsSegments {
 		file, err = PackSegment(body)
 	}
 	if err == nil {

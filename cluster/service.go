@@ -13,13 +13,6 @@ type DataBranch struct {
 	Branch     uint64 // Lineage.Branch of the copy that services use; 0 if unknown
 }
 
-func (s *Service) hasGateData() bool { return len(s.GateData) > 0 || s.RerunFrom > 0 }
-
-// hasServingFields reports whether the record sets a field that needs formatServing.
-func (s Service) hasServingFields() bool {
-	return len(s.Dependencies) > 0 || s.ReplaceBefore > 0 || s.Completes
-}
-
 func services() table[Service] {
 	return table[Service]{
 		in:         func(t *tables) *rows { return &t.services },
@@ -37,21 +30,6 @@ func serviceKey(deployment, service string) string { return deployment + "/" + s
 func (t *applier) putService(s Service) error {
 	if err := checkKey(ServiceKey{s.Deployment, s.Name}); err != nil {
 		return err
-	}
-	if s.hasSchedule() {
-		if err := t.needFormat(formatJobs); err != nil {
-			return err
-		}
-	}
-	if s.hasGateData() {
-		if err := t.needFormat(formatLineage); err != nil {
-			return err
-		}
-	}
-	if s.hasServingFields() {
-		if err := t.needFormat(formatServing); err != nil {
-			return err
-		}
 	}
 	s.CreateIndex, s.ModifyIndex = t.index, t.index
 	var restart RunID
@@ -101,5 +79,3 @@ func (t *applier) dropService(k ServiceKey) error {
 // A job with triggers has one replica per run, and the replica records when the run was due. The
 // plan that creates the replica also advances Service.Decided, so a new leader neither skips nor
 // repeats the run.
-
-func (s *Service) hasSchedule() bool { return !s.Decided.IsZero() || s.Schedule != "" }

@@ -46,20 +46,14 @@ const (
 	recordCertificate       recordKind = 17
 	recordCertificateLock   recordKind = 18
 	recordCertificateWriter recordKind = 19
-	// From formatVolumes on.
-	recordVolume    recordKind = 20
-	recordInventory recordKind = 21
-	// From formatJobs on.
-	recordRunRequest recordKind = 22
-	// From formatBackups on.
-	recordBackup recordKind = 23
-	// From formatLineage on.
-	recordBackupResult recordKind = 24
-	// From FormatRelease4 on.
-	recordHostPath recordKind = 25
-	// From FormatRelease7 on.
-	recordServingFault recordKind = 26
-	recordEnd          recordKind = 255
+	recordVolume            recordKind = 20
+	recordInventory         recordKind = 21
+	recordRunRequest        recordKind = 22
+	recordBackup            recordKind = 23
+	recordBackupResult      recordKind = 24
+	recordHostPath          recordKind = 25
+	recordServingFault      recordKind = 26
+	recordEnd               recordKind = 255
 )
 
 // MaxRecord limits the size of a record, so that a corrupt length cannot exhaust memory.

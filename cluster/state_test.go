@@ -197,7 +197,7 @@ func TestSnapshotNeverChanges(t *testing.T) {
 	if err := before.Save(&got); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(want.Bytes(), got.Bytes()) || before.Index() != 3 || len(before.Nodes()) != 2 {
+	if !bytes.Equal(want.Bytes(), got.Bytes()) || before.Index() != 4 || len(before.Nodes()) != 2 {
 		t.Error("a snapshot changed under its reader")
 	}
 }

@@ -23,8 +23,7 @@ type TagRequest struct {
 	Tag        string // "run/shop/report/2026-12-21" or "backup/shop/2026-12-21"
 	Deployment string // empty in a refusal if the signer has no rights for the deployment
 	Job        string // only for a run tag
-	// Volumes lists the volumes that had x-jaco-backup when a backup tag was accepted. It is
-	// written from formatLineage on.
+	// Volumes lists the volumes that had x-jaco-backup when a backup tag was accepted.
 	Volumes  []string
 	Signer   string
 	SignedAt time.Time // the tag's timestamp
@@ -75,9 +74,6 @@ func (c *RequestRun) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(FormatOf(c)); err != nil {
-		return err
-	}
 	q := c.Request
 	if q.ID == (RunID{}) || q.Tag == "" {
 		return fmt.Errorf("%w: a request for a run needs an id and a tag", ErrInvalid)
@@ -86,9 +82,6 @@ func (c *RequestRun) apply(t *applier) error {
 		return nil
 	}
 	if q.Refused == "" {
-		if err := t.needFormat(FormatRelease4); err != nil && q.Action() == signing.ActionRollback {
-			return err
-		}
 		if err := q.checkNames(); err != nil {
 			return fmt.Errorf("tag %s: %w", q.Tag, err)
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // maxRunRequests limits the accepted requests in the state, and maxRefusedRuns limits the refused
-// requests. From FormatRelease4 on, the limits apply to each signer.
+// requests. The limits apply to each signer.
 const (
 	maxRunRequests = 1000
 	maxRefusedRuns = 100
@@ -23,7 +23,7 @@ func (t *applier) makeRoomForRequest(q *TagRequest) (store bool, err error) {
 	if err := t.dropFutureRequests(q); err != nil {
 		return false, err
 	}
-	if t.needFormat(FormatRelease4) != nil {
+	if !t.rules().limitsRequestsPerSigner {
 		return true, t.evictOldRequests(q)
 	}
 	all := tagRequests().list(t.tables, allRecords())
@@ -100,7 +100,7 @@ func compareSignedAt(a, b TagRequest) int {
 	return cmp.Or(a.SignedAt.Compare(b.SignedAt), cmp.Compare(a.CreateIndex, b.CreateIndex))
 }
 
-// evictOldRequests is makeRoomForRequest for the formats before FormatRelease4. If the limit for
+// evictOldRequests is makeRoomForRequest for old logs. If the limit for
 // accepted or for refused requests is reached, it drops the oldest request of that kind.
 //
 // A dropped request must not be served again if its tag is pushed again. Accepted requests are

@@ -76,10 +76,10 @@ func TestRequestRun(t *testing.T) {
 	}
 }
 
-// TestRunRequestsAreBounded checks that an evicted request cannot run again, and that refused tags
+// TestRunRequestsOfOldLogsAreBounded checks that an evicted request cannot run again, and that refused tags
 // do not evict accepted requests.
-func TestRunRequestsAreBounded(t *testing.T) {
-	r := initialized(t)
+func TestRunRequestsOfOldLogsAreBounded(t *testing.T) {
+	r := initializedAt(t, FormatRelease2)
 	for i := range maxRunRequests + 5 {
 		r.must(asked(i, time.Duration(i)*time.Second))
 	}

@@ -29,17 +29,17 @@ type Token struct {
 	// Checkpoint is the verified state that a joining node starts from (verifier.Checkpoint). The
 	// token's text contains the checkpoint's SHA-256. Only join tokens have a checkpoint.
 	Checkpoint []byte
-	// CheckpointHash replaces Checkpoint from FormatRelease3 on. It is the SHA-256 of the checkpoint,
-	// which the issuing node and the voters store in a file.
+	// CheckpointHash is the SHA-256 of the checkpoint, which the issuing node and the voters store in
+	// a file. Only old tokens have Checkpoint instead.
 	CheckpointHash [32]byte
 
-	// The next four fields are empty in tokens issued before formatRevocation.
+	// The next four fields are empty in tokens issued before release 0.3.
 	Name     string // "" if the operator chose none; see DisplayName
 	Owner    string // a signer in trust.yaml; "" if no signer owns the token
 	Node     string // the node through which the token was issued
 	IssuedAt time.Time
 
-	// Scope limits a read token. It is written from FormatRelease4 on, so every node enforces it.
+	// Scope limits a read token.
 	Scope desired.ReadScope
 
 	// RevokeReason is not empty if the token is revoked. RevokedAt is the time of the
@@ -80,7 +80,7 @@ func (k *Token) DisplayName() string {
 	return cmp.Or(k.Name, fmt.Sprintf("%s-%.8s", k.Kind, k.ID))
 }
 
-// hasDetails reports whether the token has fields that need formatRevocation.
+// hasDetails reports whether the token has a name, an owner or an issuer.
 func (k *Token) hasDetails() bool {
 	return k.Name != "" || k.Owner != "" || k.Node != "" || k.RevokeReason != "" || !k.IssuedAt.IsZero() || !k.RevokedAt.IsZero()
 }
@@ -151,13 +151,7 @@ func (c *PutToken) apply(t *applier) error {
 	}
 	k := c.Token
 	hashed := k.CheckpointHash != [32]byte{}
-	if err := t.needFormat(FormatRelease3); hashed && err != nil {
-		return err
-	}
 	if k.Scope.Limited() {
-		if err := t.needFormat(FormatRelease4); err != nil {
-			return err
-		}
 		if k.Kind != TokenRead || k.Scope.Check() != nil {
 			return fmt.Errorf("%w: token %s has an invalid scope", ErrInvalid, k.ID)
 		}
@@ -199,11 +193,8 @@ func (c *PutToken) apply(t *applier) error {
 	return tokens().put(t.tables, k)
 }
 
-// checkTokenDetails validates the fields that formatRevocation added, and enforces MaxTokensPerNode.
+// checkTokenDetails validates the name, the owner and the issuer, and enforces MaxTokensPerNode.
 func (t *applier) checkTokenDetails(k *Token) error {
-	if err := t.needFormat(formatRevocation); err != nil {
-		return err
-	}
 	switch {
 	case k.Name != "" && CheckTokenName(k.Name) != nil:
 		return fmt.Errorf("%w: token %s has a malformed name", ErrInvalid, k.ID)
@@ -257,7 +248,7 @@ const KindRevokeToken CommandKind = "token-revoked"
 // maxRevokeReason limits RevokeToken.Reason, in bytes.
 const maxRevokeReason = 1024
 
-// RevokeToken revokes a token. Revoking it again changes nothing. It needs formatRevocation. Apply
+// RevokeToken revokes a token. Revoking it again changes nothing. Apply
 // returns ErrInvalid if the reason is missing or too long, and ErrConflict if the token does not
 // exist or was used.
 type RevokeToken struct {
@@ -271,9 +262,6 @@ func (*RevokeToken) Kind() CommandKind { return KindRevokeToken }
 
 func (c *RevokeToken) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
-		return err
-	}
-	if err := t.needFormat(formatRevocation); err != nil {
 		return err
 	}
 	stored := tokens().get(t.tables, c.ID)

@@ -18,5 +18,4 @@ func TestTokenWithCheckpointHash(t *testing.T) {
 	if k, _ := r.state.Read().Token(join.Token.ID); k.CheckpointHash != join.Token.CheckpointHash {
 		t.Errorf("stored %+v", k)
 	}
-	r.must(newcomer(nil)) // with the token from before the upgrade
 }

@@ -28,7 +28,7 @@ func wantRefusal(r *rig, c Command, want error) {
 	}
 }
 
-func TestNamedTokensNeedTheirLogFormat(t *testing.T) {
+func TestUnnamedTokenCanBeRevoked(t *testing.T) {
 	r := initialized(t)
 	old := &PutToken{Token: joinToken(goodToken, start.Add(time.Hour))}
 	r.must(old)

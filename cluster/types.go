@@ -18,7 +18,7 @@ type Meta struct {
 	// Anchor is the pinned commit from which all accepted commits descend.
 	Anchor signing.Hash
 	// Environments lists the environments that were pinned at init, for verifying bundles. Nodes use
-	// their own pin (View.Environments). It is written from FormatRelease3 on.
+	// their own pin (View.Environments).
 	Environments []string
 	// Pool is the range from which all mesh addresses are allocated. The default is DefaultPool.
 	Pool netip.Prefix
@@ -26,10 +26,10 @@ type Meta struct {
 	Format uint32
 	// InitializedAt is the time of the InitCluster entry.
 	InitializedAt time.Time
-	// ActionsFrom is the time of the switch to FormatRelease3, or of the last recovery since then.
+	// ActionsFrom is the time of the upgrade from release 0.1 or 0.2, or of the last recovery since then.
 	// Read it with ActionsValidFrom.
 	ActionsFrom time.Time
-	// Recovered is set by a recovery or a restore, from FormatRelease4 on.
+	// Recovered is set by a recovery or a restore.
 	Recovered bool
 
 	CreateIndex uint64
@@ -61,8 +61,8 @@ type Node struct {
 	State    NodeState
 	Since    time.Time // when State last changed
 	Reason   string    // explains State; for display
-	// Cause and ClockWarning are the facts in Reason that code acts on. They are stored from
-	// formatTypedReasons on, so call WithLegacyFields before reading them.
+	// Cause and ClockWarning are the facts in Reason that code acts on. Old records lack them,
+	// so call WithLegacyFields before reading them.
 	Cause        NodeCause
 	ClockWarning string // empty if the node's clock agrees with the others
 	Version      string // the node's jacod version
@@ -169,7 +169,7 @@ type Sync struct {
 	// although the state is Synced; see signing.Unsigned.
 	Unsigned []signing.Pending
 	// Releases lists the releases that have an approval, but have not reached the branch. Only Unit,
-	// Revision and Have are set. It is written from FormatRelease7 on.
+	// Revision and Have are set.
 	Releases []signing.Pending
 	Since    time.Time
 
@@ -245,7 +245,7 @@ type Replica struct {
 	CreatedAt time.Time
 	Restarts  Restarts
 	// Due is the time for which a job's run was scheduled, or at which it was requested. Request
-	// identifies the TagRequest of a requested run. Both are written from formatJobs on. Request is
+	// identifies the TagRequest of a requested run. Request is
 	// also set for a one-off command, and for the replicas that a restart or retry tag starts.
 	Due     time.Time
 	Request RunID
@@ -253,7 +253,7 @@ type Replica struct {
 	// The fields below come from the node's reports.
 	Phase       Phase
 	Reason      string        // explains Phase, for display; has the last log lines after a failed start
-	ReasonCode  ReplicaReason // empty before formatTypedReasons; read it with Code
+	ReasonCode  ReplicaReason // empty in old records; read it with Code
 	ContainerID string
 	ImageDigest string // repo digest of the running image, or its id if it has no digest
 	Address     string // address in the replica's first network
@@ -268,7 +268,6 @@ type Replica struct {
 	Ports   PortState
 	PortsAt time.Time
 	// StartPeriod is the start period of the container's healthcheck, which may come from the image.
-	// It is written from formatServing on.
 	StartPeriod time.Duration
 	// Check is the state of the x-jaco-healthcheck, and RespondsAt is when Check.Responds last changed.
 	Check      CheckState
@@ -287,34 +286,29 @@ type Service struct {
 	Rollout    Rollout
 	// Reason explains why the service lacks replicas, for example "no node: 2 lack label ssd=true".
 	Reason string
-	// ReasonCode classifies Reason. It is empty in records from before formatTypedReasons, so read
-	// it with Code.
+	// ReasonCode classifies Reason. It is empty in old records, so read it with Code.
 	ReasonCode ServiceReason
 	// Decided is the time up to which the scheduler has handled a job's scheduled runs, and
-	// Schedule is the schedule that it used. Both are written from formatJobs on.
+	// Schedule is the schedule that it used.
 	Decided  time.Time
 	Schedule string
 	// GateData identifies the volume data on which a migration gate (a job that must succeed before
 	// the other services start) last ran. When that data is replaced, the job must run again.
 	// RerunFrom is then the serial of the first run on the new data, and is reset to 0 once a run
-	// on that data succeeds. Both fields are written from formatLineage on.
+	// on that data succeeds.
 	GateData  []DataBranch
 	RerunFrom uint64
 	// Dependencies has a digest of each dependency with restart: true, as the service's replicas saw
-	// it. When a digest changes, the replicas with a serial below ReplaceBefore are replaced. Both
-	// fields are written from formatServing on.
+	// it. When a digest changes, the replicas with a serial below ReplaceBefore are replaced.
 	Dependencies  []DependencyDigest
 	ReplaceBefore uint64
 	// Completes is set if the service is not declared as a job, but has run to completion like one.
-	// It is written from formatServing on.
 	Completes bool
 	// Request identifies the restart tag that raised ReplaceBefore, until the restart has finished.
-	// It is written from FormatRelease3 on.
 	Request RunID
-	// Depth is desired.Service.Depth, which orders the stops once the service is removed. It is written
-	// from FormatRelease4 on.
+	// Depth is desired.Service.Depth, which orders the stops once the service is removed.
 	Depth uint32
-	// Heals is set once the service has been created or changed at FormatRelease5 or later. Only then are its
+	// Heals is set once the service has been created or changed by release 0.5 or later. Only then are its
 	// unhealthy replicas replaced by default, so that an upgrade restarts nothing.
 	Heals bool
 
@@ -347,11 +341,11 @@ type Rollout struct {
 	Reason    string // for display: why the rollout is paused, or which replica moves
 	Failures  int    // number of replicas of the new spec that failed within the monitor period
 	StartedAt time.Time
-	// StepAt is when the last move ended. Earlier versions stored the time at which the last batch
+	// StepAt is when the last move ended. Old records hold the time at which the last batch
 	// became healthy.
 	StepAt time.Time
-	// SlotMove is the current or last move of a replica to another node. It is zero in records from
-	// before formatTypedReasons, so read it with Move.
+	// SlotMove is the current or last move of a replica to another node. It is zero in old records,
+	// so read it with Move.
 	SlotMove SlotMove
 }
 
@@ -363,34 +357,31 @@ type DeploymentStatus struct {
 	Converged   signing.Hash
 	ConvergedAt time.Time
 	// Releases lists the earlier values of Converged to which a rollback tag can return, newest first.
-	// The first is written from FormatRelease4 on, and the others from FormatRelease5 on.
 	Releases []signing.Hash
 	// RolledBack is the last revision that was rolled back, and Failure is the reason. While
 	// RolledBack is the newest revision, its RollbackTarget runs instead. A requested rollback can
-	// also outlast newer revisions. Both are written from formatRollback on.
+	// also outlast newer revisions.
 	RolledBack signing.Hash
 	Failure    string
 	// OnRequest is set if a tag requested that rollback, and FailedReplica is the replica that failed
-	// otherwise. Both are written from FormatRelease4 on.
+	// otherwise.
 	OnRequest     bool
 	FailedReplica string
-	// RollbackSignedAt is the date of the tag that requested the rollback. It is written from FormatRelease6 on.
+	// RollbackSignedAt is the date of the tag that requested the rollback.
 	RollbackSignedAt time.Time
 	// RollbackHold is set if only a person's signature ends the requested rollback. It has no meaning without
-	// OnRequest, and is written from FormatRelease7 on.
+	// OnRequest.
 	RollbackHold bool
-	// FailedService is the service whose failure caused the rollback. It is empty in records from
-	// before formatTypedReasons, so read it with BlamedService.
+	// FailedService is the service whose failure caused the rollback. It is empty in old records,
+	// so read it with BlamedService.
 	FailedService string
 	// PullCredentials is set if that service failed because its image could not be pulled. It is the
-	// result of View.PullCredentials at that time, and is written from formatServing on.
+	// result of View.PullCredentials at that time.
 	PullCredentials string
-	// Kept lists, sorted by name, the services that a rollback must not return to Converged. It is
-	// written from formatLineage on.
-	Kept []KeptService
-	// Downgrade is written from FormatRelease8 on.
+	// Kept lists, sorted by name, the services that a rollback must not return to Converged.
+	Kept      []KeptService
 	Downgrade Downgrade
-	// Request identifies the last retry or rollback tag that took effect. It is written from FormatRelease3 on.
+	// Request identifies the last retry or rollback tag that took effect.
 	Request RunID
 	// Hold is set while the newest revision must not start on its data.
 	Hold Hold

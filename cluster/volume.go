@@ -35,7 +35,7 @@ type Volume struct {
 	// HasData is true if a replica has run on the volume, or the volume was found on its node.
 	// Otherwise the volume is empty.
 	HasData bool
-	// Empty is true if the node's last check found no file in the volume. It is written from FormatRelease8 on. The
+	// Empty is true if the node's last check found no file in the volume. The
 	// check can be a minute old, so it may hold a change, but must never permit one.
 	Empty bool
 	// GivenUp is the commit whose Give-Up trailer discarded the data, or zero. No replica starts on
@@ -126,7 +126,7 @@ const KindReportVolumes CommandKind = "volumes-reported"
 // not reported changes to VolumeMissing.
 //
 // Apply returns ErrInvalid for an invalid name or more than MaxVolumeReports volumes. It returns
-// ErrConflict if the node is not a member, or the log format is too old for the report.
+// ErrConflict if the node is not a member.
 type ReportVolumes struct {
 	Node     string
 	Volumes  []VolumeReport
@@ -134,7 +134,7 @@ type ReportVolumes struct {
 	// Removed lists the engine names of volumes that the node removed as instructed by a signed
 	// commit. Their records are deleted.
 	Removed []string
-	// Paths holds checks of host paths, from FormatRelease4 on. Complete does not apply to them.
+	// Paths holds checks of host paths. Complete does not apply to them.
 	Paths []PathReport
 }
 
@@ -149,19 +149,18 @@ type VolumeReport struct {
 	Target     string
 	Size       int64 // 0 if not measured
 	// Generation is the copy's generation (see VolumeCopy), and Partial is true if the copy is
-	// incomplete. Both are reported from formatCopies on.
+	// incomplete.
 	Generation uint64
 	Partial    bool
-	// Restored is set for a volume that a failover restored; see VolumeCopy. It is reported from
-	// FormatRelease2 on.
+	// Restored is set for a volume that a failover restored; see VolumeCopy.
 	Restored time.Time
 	// Parent and AsOf are the name and time of the backup that the volume was just restored
-	// from. They are reported from formatLineage on.
+	// from.
 	Parent string
 	AsOf   time.Time
 	// Backing is zero if the report does not include it.
 	Backing Backing
-	// Content is PathEmpty, PathFilled, or "" if the report does not include it. It is reported from FormatRelease8 on.
+	// Content is PathEmpty, PathFilled, or "" if the report does not include it.
 	Content PathContent
 }
 
@@ -209,24 +208,6 @@ func (v *Volume) check() error {
 
 // putVolume creates or replaces a volume's record. An identical record changes nothing.
 func (t *applier) putVolume(v Volume) error {
-	if err := t.needFormat(formatVolumes); err != nil {
-		return err
-	}
-	if v.IsCopy() || v.VolumeCopy != (VolumeCopy{}) {
-		if err := t.needFormat(formatCopies); err != nil {
-			return err
-		}
-	}
-	if v.Fenced || !v.Restored.IsZero() {
-		if err := t.needFormat(FormatRelease2); err != nil {
-			return err
-		}
-	}
-	if v.Lineage != (Lineage{}) {
-		if err := t.needFormat(formatLineage); err != nil {
-			return err
-		}
-	}
 	if err := v.check(); err != nil {
 		return err
 	}
@@ -288,7 +269,7 @@ func (c *ReportVolumes) apply(t *applier) error {
 // new volume in a complete report was used at an unknown time, and must not appear newer than a
 // copy that is in use.
 func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
-	lineage := t.hasLineage()
+	lineage := t.rules().hasLineage
 	v := Volume{
 		Node: c.Node, DockerName: r.DockerName, Deployment: r.Deployment, Name: r.Name, Service: r.Service, Slot: r.Slot, Target: r.Target,
 	}
@@ -316,7 +297,7 @@ func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 		// cluster never used the copy before, it still counts as unused.
 		v.Lineage = Lineage{Origin: OriginFound, Written: !v.Found(), Path: v.Path}
 	}
-	if t.needFormat(FormatRelease4) == nil && r.Generation > v.Generation {
+	if t.rules().moveEndsGiveUp && r.Generation > v.Generation {
 		v.GivenUp = signing.Hash{} // after a recovery: a move has replaced the data that was given up
 	}
 	planned := v.State == VolumePlanned
@@ -329,7 +310,7 @@ func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	default:
 		v.State = VolumePresent
 	}
-	// From formatLineage on, a report cannot change the history of a recorded copy.
+	// A report cannot change the history of a recorded copy.
 	if old == nil || !lineage {
 		v.Generation = max(v.Generation, r.Generation)
 	}
@@ -363,7 +344,7 @@ func (t *applier) markVolumesMissing(node string, told map[string]bool) error {
 		switch {
 		case told[v.DockerName] || v.State == VolumePlanned && v.GivenUp.IsZero() || v.IsFollowing():
 			continue
-		case v.FailingOver() && v.GivenUp.IsZero() && t.hasLineage():
+		case v.FailingOver() && v.GivenUp.IsZero() && t.rules().hasLineage:
 			v.State = VolumeMissing // keep the record, or the replacement would start empty
 			err = t.putVolume(v)
 		case !v.GivenUp.IsZero() || v.IsCopy():

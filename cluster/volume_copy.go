@@ -73,9 +73,6 @@ func (c *ReportCopy) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(formatCopies); err != nil {
-		return err
-	}
 	if c.Step != CopyRuns && c.Step != CopyReady && c.Step != CopyWhole || c.Copied < 0 || c.Size < 0 || len(c.Problem) > MaxCopyProblem {
 		return fmt.Errorf("%w: copy of volume %s: step %q, %d of %d bytes", ErrInvalid, c.DockerName, c.Step, c.Copied, c.Size)
 	}
@@ -144,9 +141,6 @@ func (*ReportFencing) Kind() CommandKind { return KindReportFencing }
 
 func (c *ReportFencing) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
-		return err
-	}
-	if err := t.needFormat(FormatRelease2); err != nil {
 		return err
 	}
 	if len(c.Volumes) > MaxVolumeReports {

@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -70,6 +71,48 @@ var decisions = []decision{
 		except:  []string{"cluster/diagnosis/deployments.go", "cluster/status/outcome.go"},
 		instead: "Deployment.Outcome",
 	},
+}
+
+// oldVersion matches the names of the log formats and approval rules before those of the previous release.
+var oldVersion = regexp.MustCompile(`^(FormatRelease[1-7]|Rules(WholeFile|Sections|FleetSize|Changes|Release[5-7]))$`)
+
+// storedDataReaders lists the files that may use those names.
+var storedDataReaders = []string{
+	"cluster/claimcheck/prune.go", // the verdicts of old claims
+	"cluster/consensus/formats.go",
+	"cluster/format.go",
+	"cluster/old_formats.go",
+	"cluster/snapshot_load.go",
+	"cluster/verified/old_revisions.go",
+	"cluster/verifier/stored_rules.go",
+	"cmd/jacod/datadir/format.go",
+	"signing/rules.go",
+}
+
+func TestOnlyStoredDataHasOldVersions(t *testing.T) {
+	fset, files := parseModule(t)
+	var users []string
+	for _, f := range files {
+		if f.test || !f.ours() {
+			continue
+		}
+		for node := range ast.Preorder(f.file) {
+			name, isName := node.(*ast.Ident)
+			if !isName || !oldVersion.MatchString(name.Name) {
+				continue
+			}
+			users = append(users, f.path)
+			if !slices.Contains(storedDataReaders, f.path) {
+				t.Errorf("%s: only the readers of stored data may use %s; see docs/develop/log-format.md",
+					fset.Position(name.Pos()), name.Name)
+			}
+		}
+	}
+	for _, path := range storedDataReaders {
+		if !slices.Contains(users, path) {
+			t.Errorf("%s uses no old version: remove it from storedDataReaders", path)
+		}
+	}
 }
 
 // find returns the nodes of a file that break the rule.

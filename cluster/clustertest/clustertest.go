@@ -59,9 +59,7 @@ func InitializedAt(t testing.TB, format uint32) *Rig {
 	t.Helper()
 	r := NewRig(t)
 	r.Must(Init())
-	if format > cluster.FormatRelease1 {
-		r.Must(&cluster.SetFormat{Format: format})
-	}
+	r.Must(&cluster.SetFormat{Format: format})
 	r.Must(&cluster.UpdateNode{Node: Node("node-2")})
 	r.Must(&cluster.PutObjects{Objects: []cluster.StoredObject{Anchor()}})
 	return r

@@ -163,7 +163,7 @@ func NewSignedRigAt(t testing.TB, init *cluster.InitCluster, format uint32) *Sig
 	r := &SignedRig{Rig: NewRig(t), History: NewHistory(t)}
 	init.Meta.Anchor = r.History.Commit(signing.Hash{}, Fleet(t, "shop:1"), "first", Key("alice"))
 	r.Must(init)
-	if format > r.State.Format() {
+	if format > r.State.Read().Format() {
 		r.Must(&cluster.SetFormat{Format: format})
 	}
 	r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
@@ -195,7 +195,7 @@ func (r *SignedRig) Push(image string) {
 
 // Options returns the options under which the next claim is verified.
 func (r *SignedRig) Options(tags ...signing.Hash) signing.Options {
-	return cluster.VerifyOptions(cluster.RulesOf(r.State.Format()), r.Now.Add(time.Second), "main", tags)
+	return cluster.VerifyOptions(cluster.RulesOf(r.State.Read().Format()), r.Now.Add(time.Second), "main", tags)
 }
 
 // Claim verifies a tip at the current time and claims it, as a leader would.

@@ -68,8 +68,7 @@ func (g *gate) checkEpoch(rpc raft.RPC) error {
 }
 
 // checkVoteResponse rejects the response to a vote request if its term is implausible or in a later
-// epoch, because raft would adopt that term. Versions that predate epochs respond with their own
-// term instead of an error.
+// epoch, because raft would adopt that term.
 func (g *gate) checkVoteResponse(asked, told uint64) error {
 	if EpochOf(told) > EpochOf(asked) {
 		return fmt.Errorf("%w (epoch %d, now %d)", ErrEarlierEpoch, EpochOf(asked), EpochOf(told))

@@ -24,7 +24,7 @@ func (f *formats) recordEntries(entries []*raft.Log) error {
 		if entry.Type != raft.LogCommand {
 			continue
 		}
-		if format := cluster.RaisesFormat(entry.Data); format > cluster.FormatRelease1 {
+		if format := cluster.RaisesFormat(entry.Data); format != 0 {
 			if err := f.raise(format); err != nil {
 				return fmt.Errorf("record log format %d for entry %d: %w", format, entry.Index, err)
 			}

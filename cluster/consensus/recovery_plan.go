@@ -18,12 +18,9 @@ func moreUpToDate(e, than cluster.LogEnd) bool {
 
 // Survivor is a server that is still reachable in a cluster without a leader.
 type Survivor struct {
-	Name string
-	// Version is the server's jacod version. It is set only if that version is too old to report
-	// the end of its log.
-	Version string
-	Log     cluster.LogEnd
-	Epoch   uint64
+	Name  string
+	Log   cluster.LogEnd
+	Epoch uint64
 	// Voter is true if the server is a voter in its own copy of the membership. It may have been
 	// promoted by an entry that the recovering node lacks.
 	Voter bool
@@ -133,9 +130,6 @@ func (in *RecoveryInput) checkAllowed(voters, alive []string) error {
 	longest, log := in.Node, in.Log
 	for _, s := range in.Survivors {
 		votes := s.Voter || slices.Contains(voters, s.Name)
-		if votes && s.Version != "" {
-			return fmt.Errorf("node %s runs jacod %s, which cannot report the length of its log: upgrade jacod there first", s.Name, s.Version)
-		}
 		if votes && moreUpToDate(s.Log, log) {
 			longest, log = s.Name, s.Log
 		}

@@ -58,7 +58,6 @@ func TestPlanRecovery(t *testing.T) {
 		"no voter at all": {servers: membership("n1", "n3*"), want: "no voter (n1) is reachable"},
 		"a longer log":    {servers: five, survivors: []Survivor{answers("n4", 101, 7)}, want: "node n4 has a longer log (up to entry 101, this node up to 100): run this command on that node"},
 		"a later term":    {servers: five, survivors: []Survivor{answers("n4", 90, 8)}, want: "node n4 has a longer log"},
-		"an older build":  {servers: five, survivors: []Survivor{{Name: "n4", Version: "v1"}}, want: "upgrade jacod there first"},
 		"recovered elsewhere": {
 			servers: five, survivors: []Survivor{{Name: "n6", Log: end, Epoch: 1}},
 			want: "node n6 belongs to a cluster that was already recovered",

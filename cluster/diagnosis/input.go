@@ -77,6 +77,9 @@ type Soft struct {
 	// Fault explains why the answering node cannot write to its disk, or is "". The raft log cannot
 	// supply this information, because the node cannot write the log either.
 	Fault string
+	// OldData is set while the answering node waits, because its data is from before the previous release.
+	// It explains what to do.
+	OldData string
 	// StartProblem explains why the answering node cannot start containers, or is "". Without a leader, the
 	// node's record lacks this information.
 	StartProblem string

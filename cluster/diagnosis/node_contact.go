@@ -66,3 +66,11 @@ func cutOffReason(in Input, node string) string {
 	leader, _ := in.Snapshot.Node(in.Soft.Leader)
 	return status.DescribeCutOff(node, status.Node{Name: in.Soft.Leader, Address: leader.Address}, node == in.Soft.Node)
 }
+
+// lastHeartbeat returns a node's last heartbeat to the leader.
+func lastHeartbeat(in Input, node string) (last liveness.LastHeartbeat, heard bool) {
+	if in.Soft.FromLeader != nil {
+		last, heard = in.Soft.FromLeader.Nodes[node]
+	}
+	return last, heard
+}

@@ -168,11 +168,6 @@ func clusterFileWarnings(view *verified.View) causes {
 		return nil
 	}
 	var warnings causes
-	if view.SectionsUnguarded {
-		warnings.add(status.CodeOldVersion,
-			"signers who may approve cluster.yaml can also change its upgrade and backup sections, "+
-				"which give root access to every node\nUpgrade every node to end this. See docs/operate/upgrade.md.")
-	}
 	for _, r := range view.Outdated {
 		if r.Unit != signing.ClusterUnit {
 			continue

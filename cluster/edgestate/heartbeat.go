@@ -22,8 +22,6 @@ type MeshStatus struct {
 	Firewall FirewallStatus `json:"firewall"`
 	// Ingress is the status of the node's ingress. It is nil if the node serves no routes.
 	Ingress *IngressStatus `json:"ingress,omitempty"`
-	// OldEdge is set by jacod if the edge process is too old for the node's routes with `auth`.
-	OldEdge bool `json:"old_edge,omitempty"`
 	// Ending lists up to MaxExpiringCertificates user-supplied certificates that the node serves
 	// and that expire soon.
 	Ending []ExpiringCertificate `json:"ending,omitempty"`

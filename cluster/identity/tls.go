@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // The ALPN protocol names of the control port. Other nodes and clients depend on them, so they must
@@ -18,6 +20,14 @@ const (
 	ProtocolJoin = "jaco-join/1"
 	ProtocolRead = "jaco-read/1"
 )
+
+// ProtocolRaftUpgrade replaces ProtocolRaft in the connections that a node opens while its data is
+// below cluster.FormatOldest. Older releases do not know the name, so such a node follows their leader,
+// but gets none of their votes. As the leader, it would raise the log format and halt them. It can
+// therefore only lead once a majority of the voters has been upgraded.
+func ProtocolRaftUpgrade() string {
+	return fmt.Sprintf("%s+format-%d", ProtocolRaft, cluster.FormatOldest)
+}
 
 // Errors for a rejected peer.
 var (
@@ -38,7 +48,7 @@ type MemberCheck func(keyHash [32]byte) (node string, ok bool)
 // disables session tickets so that every connection is fully verified. Client authentication
 // depends on the protocol:
 //
-//   - ProtocolRaft and ProtocolGRPC require a certificate, whose chain and membership are verified.
+//   - The raft protocols and ProtocolGRPC require a certificate, whose chain and membership are verified.
 //   - ProtocolJoin accepts an optional certificate, which the handshake does not verify. See
 //     VerifyRenewal.
 //   - ProtocolRead does not request a certificate.
@@ -51,7 +61,7 @@ func (i *Identity) ServerConfig(members MemberCheck) *tls.Config {
 		MinVersion:             tls.VersionTLS13,
 		MaxVersion:             tls.VersionTLS13,
 		ClientAuth:             tls.RequireAndVerifyClientCert,
-		NextProtos:             []string{ProtocolRaft, ProtocolGRPC},
+		NextProtos:             []string{ProtocolRaft, ProtocolRaftUpgrade(), ProtocolGRPC},
 		SessionTicketsDisabled: true,
 		Time:                   i.clock,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -139,12 +149,12 @@ func (i *Identity) CheckPeer(state tls.ConnectionState, members MemberCheck) (st
 // checkMember looks up a certificate in the member table, and returns its node name. The caller
 // must have verified that the CA issued the certificate.
 func (i *Identity) checkMember(leaf *x509.Certificate, members MemberCheck) (string, error) {
-	cluster, node, err := certificateNames(leaf)
+	clusterID, node, err := certificateNames(leaf)
 	if err != nil {
 		return "", err
 	}
-	if cluster != i.cluster || node == "" {
-		return "", fmt.Errorf("%w: the certificate is for cluster %q, node %q", ErrNotMember, cluster, node)
+	if clusterID != i.cluster || node == "" {
+		return "", fmt.Errorf("%w: the certificate is for cluster %q, node %q", ErrNotMember, clusterID, node)
 	}
 	member, ok := members(KeyHash(leaf))
 	if !ok {

@@ -198,3 +198,20 @@ func TestPeerNodeWithoutCertificate(t *testing.T) {
 		t.Errorf("an unverified certificate names %q", got)
 	}
 }
+
+// TestOlderReleaseRefusesTheUpgradeProtocol checks that a node with old data can ask only upgraded nodes for a vote.
+func TestOlderReleaseRefusesTheUpgradeProtocol(t *testing.T) {
+	a := newTestAuthority(t, "0123456789abcdef")
+	one := newTestNode(t, a, "node-1", fixed(epoch))
+	two := newTestNode(t, a, "node-2", fixed(epoch))
+	all := members(one, two)
+	client := two.ClientConfig("node-1", ProtocolRaftUpgrade(), all)
+	if _, _, serverErr, clientErr := connect(t, one.ServerConfig(all), client); serverErr != nil || clientErr != nil {
+		t.Errorf("an upgraded node refuses the connection: %v, %v", serverErr, clientErr)
+	}
+	older := one.ServerConfig(all)
+	older.NextProtos = []string{ProtocolRaft, ProtocolGRPC}
+	if _, _, _, clientErr := connect(t, older, client); clientErr == nil {
+		t.Error("a node of an older release accepts the connection")
+	}
+}

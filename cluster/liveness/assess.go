@@ -59,9 +59,7 @@ func (m *Monitor) Assess(at time.Time, members []cluster.Node) Assessment {
 	for _, n := range members {
 		tracked := m.nodes[n.Name]
 		updated := m.assessNode(at, n, live)
-		// A record from before FormatRelease3 has no typed fields. Ignore those fields, so that
-		// their absence does not cause a write.
-		if updated.WithoutTypedFields() != n.WithoutTypedFields() {
+		if updated != n {
 			a.Updates = append(a.Updates, updated)
 		}
 		tracked.recordState(updated.State, at)

@@ -152,9 +152,6 @@ func (s *liveSim) assess() {
 	}
 	for _, n := range a.Updates {
 		s.record("%s %s: %s", n.Name, n.State, n.Reason)
-		if legacy := n.WithoutTypedFields().WithLegacyFields(); legacy != n {
-			s.t.Errorf("the typed fields of %+v differ from those derived from its text: %+v", n, legacy)
-		}
 		if !s.refuse {
 			s.put(n)
 		}

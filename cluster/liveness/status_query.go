@@ -9,8 +9,7 @@ import (
 )
 
 // StatusQuery selects the parts of a LeaderStatus. The zero value selects everything, which takes
-// several kilobytes per node. Anything that all nodes ask for regularly must be Brief. Older leaders
-// ignore the query and return everything.
+// several kilobytes per node. Anything that all nodes ask for regularly must be Brief.
 type StatusQuery struct {
 	// Brief selects only Leader, Index, and the parts that the other fields ask for.
 	Brief bool
@@ -27,9 +26,8 @@ type UpgradeTurn struct {
 	Reason  string `json:"reason,omitempty"`
 }
 
-// AlertHeartbeats reduces heartbeats to the reports that affect the status of deployments and
-// certificates: edges that are too old, and expiring certificates. All ingress nodes report the same
-// certificates, so a certificate is repeated only if it expires later.
+// AlertHeartbeats reduces heartbeats to their reports of expiring certificates. All ingress nodes report the
+// same certificates, so a certificate is repeated only if it expires later.
 func AlertHeartbeats(all map[string]LastHeartbeat) map[string]LastHeartbeat {
 	type name struct{ deployment, secret string }
 	alerts, expiry := map[string]LastHeartbeat{}, map[name]time.Time{}
@@ -38,13 +36,13 @@ func AlertHeartbeats(all map[string]LastHeartbeat) map[string]LastHeartbeat {
 		if mesh == nil {
 			continue
 		}
-		kept := edgestate.MeshStatus{OldEdge: mesh.OldEdge}
+		var kept edgestate.MeshStatus
 		for _, c := range mesh.Ending {
 			if key := (name{c.Deployment, c.Secret}); c.NotAfter.After(expiry[key]) {
 				expiry[key], kept.Ending = c.NotAfter, append(kept.Ending, c)
 			}
 		}
-		if kept.OldEdge || len(kept.Ending) > 0 {
+		if len(kept.Ending) > 0 {
 			alerts[node] = LastHeartbeat{Heartbeat: Heartbeat{Node: node, Mesh: &kept}}
 		}
 	}

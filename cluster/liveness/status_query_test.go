@@ -19,15 +19,15 @@ func TestAlertHeartbeats(t *testing.T) {
 	}
 	all := map[string]liveness.LastHeartbeat{}
 	for node, mesh := range map[string]*edgestate.MeshStatus{
-		"a": expiring(1), "b": expiring(1), "c": expiring(2), "no-edge": nil, "old": {OldEdge: true}, "quiet": {Mode: "kernel"},
+		"a": expiring(1), "b": expiring(1), "c": expiring(2), "no-edge": nil, "quiet": {Mode: "kernel"},
 	} {
 		all[node] = liveness.LastHeartbeat{Heartbeat: liveness.Heartbeat{Mesh: mesh}}
 	}
 	got := liveness.AlertHeartbeats(all)
-	if nodes, want := slices.Sorted(maps.Keys(got)), []string{"a", "c", "old"}; !slices.Equal(nodes, want) {
+	if nodes, want := slices.Sorted(maps.Keys(got)), []string{"a", "c"}; !slices.Equal(nodes, want) {
 		t.Fatalf("alerts from %v, want %v", nodes, want)
 	}
-	if mesh := got["c"].Mesh; len(mesh.Ending) != 1 || mesh.Peers != nil || !got["old"].Mesh.OldEdge {
-		t.Errorf("c reports %+v and old reports %+v, want only the certificate and the old edge", mesh, got["old"].Mesh)
+	if mesh := got["c"].Mesh; len(mesh.Ending) != 1 || mesh.Peers != nil {
+		t.Errorf("c reports %+v, want only the certificate", mesh)
 	}
 }

@@ -67,7 +67,7 @@ func TestStoredKeys(t *testing.T) {
 		gap:   Gap{From: at},
 		drift: []cluster.RecordedEvent{{Number: 7}},
 	}
-	in.status.AddLegacyOutcomes()
+	setOutcomes(in.status)
 	facts := append(channelFacts(in), forgeFacts(in)...)
 	facts = append(facts, *replacedStatus("status/waits/p", "pending approval p"))
 	approved := fact{subject: "status/waits/q", value: "success", content: "p", status: commitStatus{revision: "q"}}

@@ -172,10 +172,33 @@ func (r *rig) Status() *status.Status {
 	return withOutcomes(*r.status)
 }
 
+// setOutcomes gives each deployment without an outcome the outcome that its other fields imply.
+func setOutcomes(st *status.Status) {
+	for i := range st.Deployments {
+		d := &st.Deployments[i]
+		if d.Outcome.State != "" {
+			continue
+		}
+		neverValid := d.Sync == status.AxisInvalid && d.Revision == "" && len(d.Services) == 0
+		facts := status.OutcomeFacts{IsValid: d.Target != "" && !neverValid}
+		hasFailedReplica := d.FailedReplica != nil && d.PausedService() == nil
+		switch {
+		case d.RolledBackOnRequest:
+			facts.State = verified.Withdrawn
+		case d.Code == status.CodeDataHeld && d.Sync == status.AxisHeld:
+			facts.State = verified.Held
+			facts.IsRemoved = d.Revision == d.Target
+		case d.Sync == status.AxisHeld, d.Code == status.CodeRolledBack, hasFailedReplica:
+			facts.State = verified.Failed
+		}
+		d.SetOutcome(facts)
+	}
+}
+
 // withOutcomes returns a copy of a handwritten status, with the outcomes and faults that its other fields imply.
 func withOutcomes(st status.Status) *status.Status {
 	st.Deployments = slices.Clone(st.Deployments)
-	st.AddLegacyOutcomes()
+	setOutcomes(&st)
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
 		id := status.FaultID{Kind: status.FaultReplicas}
@@ -282,7 +305,7 @@ func (r *rig) lead() (stop func()) {
 			if failed != nil {
 				return 0, failed
 			}
-			return r.apply(r.state.Downgrade(&cluster.RecordEvents{Events: events})), nil
+			return r.apply(&cluster.RecordEvents{Events: events}), nil
 		},
 	})
 	done := make(chan error, 1)

@@ -12,7 +12,7 @@ type BackupKey struct {
 	Target   string
 	Password string
 	Previous []string // passwords that may open older backups
-	// StorageKey is the S3 secret key or the SFTP private key. It is "" if the target has none, or if the node is older.
+	// StorageKey is the S3 secret key or the SFTP private key. It is "" if the target has none.
 	StorageKey string
 	Problem    string // why the passwords cannot be decrypted, or ""
 }

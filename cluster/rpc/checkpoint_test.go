@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
-	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -83,20 +82,6 @@ func TestCheckpointDownload(t *testing.T) {
 				t.Errorf("got %v, want ErrCheckpoint", joinErr)
 			}
 		})
-	}
-}
-
-// An older jacod expects the checkpoint in the response to Hello.
-func TestOlderClientGetsUpgradeAdvice(t *testing.T) {
-	c, s := oneNode(t)
-	s.node.hello = func(context.Context, string) (*HelloResult, error) { return &HelloResult{}, nil }
-	client, token := NewJoinClient(s.address(), c.clock), c.token(t, cluster.TokenJoin, [32]byte{1})
-	err := client.call(t.Context(), helloTimeout, client.config(token), func(ctx context.Context, api jacov1.JoinClient) error {
-		_, err := api.Hello(ctx, &jacov1.HelloRequest{TokenId: token.ID})
-		return err
-	})
-	if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), "install the jacod version") {
-		t.Errorf("got %v, want advice to upgrade", err)
 	}
 }
 

@@ -85,7 +85,6 @@ const (
 
 	leaderKey = "leader" // metadata key of reasonNotLeader
 	// revokedKey is the metadata key that marks a reasonToken error as being about a revoked token.
-	// Revocation has no separate reason, because older clients would not recognize a new reason.
 	revokedKey = "revoked"
 )
 

@@ -28,7 +28,7 @@ type HelloResult struct {
 	Checkpoint []byte
 	Branch     string
 	// Pool is the part of the address pool that the member cuts off from the outside network. It is
-	// zero if the member predates configurable pools, which means the default pool.
+	// zero for the default pool.
 	Pool netip.Prefix
 	// Now is the member's time, and is set only on the server. Way is the result of the clock and
 	// connectivity check, and is set only on the client.
@@ -173,14 +173,14 @@ func (r *JoinRequest) withFormat(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, formatHeader, strconv.FormatUint(uint64(r.Format), 10))
 }
 
-// formatOf returns the log format in a call's metadata. The default is cluster.FormatRelease1.
+// formatOf returns the log format in a call's metadata, or 0.
 func formatOf(ctx context.Context) uint32 {
 	if values := metadata.ValueFromIncomingContext(ctx, formatHeader); len(values) == 1 {
 		if format, err := strconv.ParseUint(values[0], 10, 32); err == nil {
-			return max(uint32(format), cluster.FormatRelease1)
+			return uint32(format)
 		}
 	}
-	return cluster.FormatRelease1
+	return 0
 }
 
 // joinRequest decodes and validates the result of JoinRequest.message.

@@ -72,7 +72,7 @@ func (c *JoinClient) Hello(ctx context.Context, token Token) (*HelloResult, erro
 		var header metadata.MD
 		asked := c.clock()
 		out, err = api.Hello(ctx, &jacov1.HelloRequest{TokenId: token.ID, DownloadsCheckpoint: true}, grpc.MaxCallRecvMsgSize(maxHello), grpc.Header(&header))
-		way = parseConnectivity(header, asked, c.clock())
+		way = parseWay(header, asked, c.clock())
 		return err
 	})
 	if err != nil {

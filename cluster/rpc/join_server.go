@@ -36,11 +36,7 @@ func (s *joinServer) Hello(ctx context.Context, in *jacov1.HelloRequest) (*jacov
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	if len(hello.Checkpoint) == 0 && !in.GetDownloadsCheckpoint() { // an older client would report a hash mismatch
-		return nil, toStatus(fmt.Errorf("%w: the joining node's jacod cannot read this cluster's raft log (format %d or later): "+
-			"install the jacod version that the cluster runs and join again; the token is still valid", cluster.ErrInvalid, cluster.FormatRelease3))
-	}
-	checkConnectivity(ctx, hello.Now, s.network.Dial)
+	sendWay(ctx, hello.Now)
 	return &jacov1.HelloResponse{
 		ClusterId: hello.ClusterID, ClusterName: hello.ClusterName, Authority: hello.Authority,
 		Checkpoint: hello.Checkpoint, Branch: hello.Branch, Pool: poolText(hello.Pool),

@@ -77,6 +77,7 @@ func TestJoin(t *testing.T) {
 	}
 	answer.Checkpoint = hello.Checkpoint[:1] // go-cmp takes seconds to compare the whole checkpoint
 	hello.Checkpoint = answer.Checkpoint
+	hello.Way.Seen = "127.0.0.1"
 	if diff := cmp.Diff(hello, answer, samePrefix); diff != "" {
 		t.Errorf("hello (-sent +received):\n%s", diff)
 	}

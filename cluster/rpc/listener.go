@@ -278,7 +278,7 @@ func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func
 	state := conn.ConnectionState()
 	var to *protocolListener
 	switch state.NegotiatedProtocol {
-	case identity.ProtocolRaft:
+	case identity.ProtocolRaft, identity.ProtocolRaftUpgrade():
 		to = l.raft
 	case identity.ProtocolGRPC:
 		to = l.grpc

@@ -23,8 +23,7 @@ type LogsRequest struct {
 	Since      time.Time
 	Tail       int    // lines per replica; negative: all
 	Grep       string // an RE2 expression that lines must match; "" matches all
-	// From overrides Since with a later start time for individual replicas. Older nodes ignore
-	// From, and send all lines starting at Since.
+	// From overrides Since with a later start time for individual replicas.
 	From map[string]time.Time
 }
 
@@ -86,8 +85,7 @@ type LogLine struct {
 	Stderr  bool
 	Text    []byte // without the line ending
 	// Notice is true if the line is not container output, but JACO's report that lines are missing.
-	// Service then names the affected node or service, so that older clients still display the line
-	// sensibly.
+	// Service then names the affected node or service.
 	Notice bool
 }
 

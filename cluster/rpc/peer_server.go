@@ -99,26 +99,14 @@ type PeerSecrets interface {
 type IssueTokenRequest struct {
 	Kind cluster.TokenKind
 	TTL  time.Duration
-	// Name and Owner are optional, and need cluster.FormatRelease3.
+	// Name and Owner are optional.
 	Name, Owner string
-	// Scope needs cluster.FormatRelease4 if it is limited.
-	Scope desired.ReadScope
-	// Checkpoint is the requesting node's verified state, which the joining node will start from.
-	// It is set only for join tokens.
-	Checkpoint []byte
-	// CheckpointHash replaces Checkpoint from cluster.FormatRelease3 on.
+	Scope       desired.ReadScope
+	// CheckpointHash identifies the requesting node's verified state, which the joining node will start
+	// from. It is set only for join tokens.
 	CheckpointHash [32]byte
 	// Operator is the requesting user as shown in the audit log, such as "uid:1000@node-1".
 	Operator string
-}
-
-// PinnedHash returns the checkpoint hash that the token's text must contain. It is zero for a read
-// token.
-func (r *IssueTokenRequest) PinnedHash() [32]byte {
-	if len(r.Checkpoint) > 0 {
-		return sha256.Sum256(r.Checkpoint)
-	}
-	return r.CheckpointHash
 }
 
 // check validates a request that the named node sent.
@@ -129,9 +117,8 @@ func (r *IssueTokenRequest) check(node string) error {
 	if err := checkOperator(node, r.Operator); err != nil {
 		return err
 	}
-	hashed := r.CheckpointHash != [32]byte{}
-	if r.Kind == cluster.TokenJoin && (hashed == (len(r.Checkpoint) > 0) || len(r.Checkpoint) > cluster.MaxInlineCheckpointBytes) {
-		return fmt.Errorf("%w: the checkpoint has an invalid size (%d bytes)", cluster.ErrInvalid, len(r.Checkpoint))
+	if r.Kind == cluster.TokenJoin && r.CheckpointHash == [32]byte{} {
+		return fmt.Errorf("%w: a join token needs the hash of a checkpoint", cluster.ErrInvalid)
 	}
 	return nil
 }
@@ -347,7 +334,7 @@ func (s *peerServer) Segment(in *jacov1.SegmentRequest, stream grpc.ServerStream
 func (s *peerServer) IssueToken(ctx context.Context, in *jacov1.IssueTokenRequest) (*jacov1.IssueTokenResponse, error) {
 	node := callerOf(ctx)
 	request := IssueTokenRequest{
-		Kind: cluster.TokenKind(in.GetKind()), TTL: seconds(in.GetTtlSeconds()), Checkpoint: in.GetCheckpoint(), Operator: in.GetOperator(),
+		Kind: cluster.TokenKind(in.GetKind()), TTL: seconds(in.GetTtlSeconds()), Operator: in.GetOperator(),
 		Name: in.GetName(), Owner: in.GetOwner(), Scope: requestedScope(in),
 	}
 	if hash := in.GetCheckpointHash(); len(hash) > 0 {

@@ -169,7 +169,7 @@ func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte,
 	var issued *IssuedToken
 	err := p.call(ctx, node, "request a token from", proposeTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.IssueToken(ctx, &jacov1.IssueTokenRequest{
-			Kind: string(request.Kind), TtlSeconds: int64(request.TTL / time.Second), Checkpoint: request.Checkpoint, Operator: request.Operator,
+			Kind: string(request.Kind), TtlSeconds: int64(request.TTL / time.Second), Operator: request.Operator,
 			Name: request.Name, Owner: request.Owner, CheckpointHash: hash, Deployments: request.Scope.Deployments, NoLogs: request.Scope.NoLogs,
 		})
 		if err != nil {
@@ -183,7 +183,7 @@ func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte,
 	}
 	want := Token{ID: issued.Token.ID, Secret: issued.Token.Secret, Kind: request.Kind, Authority: authority}
 	if request.Kind == cluster.TokenJoin {
-		want.Checkpoint = request.PinnedHash()
+		want.Checkpoint = request.CheckpointHash
 	}
 	if issued.Token != want {
 		return nil, fmt.Errorf("request a token from node %s: %w", node, errTokenMismatch)

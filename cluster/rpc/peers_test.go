@@ -212,7 +212,7 @@ func TestSegment(t *testing.T) {
 func TestIssueTokenCarriesEverything(t *testing.T) {
 	c, server, peers, _ := twoNodes(t)
 	checkpoint := []byte("what node-2 pins")
-	request := IssueTokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, Checkpoint: checkpoint, Operator: "uid:0@node-2"}
+	request := IssueTokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, CheckpointHash: sha256.Sum256(checkpoint), Operator: "uid:0@node-2"}
 	token := c.token(t, cluster.TokenJoin, sha256.Sum256(checkpoint))
 	var got IssueTokenRequest
 	server.node.issue = func(node string, r IssueTokenRequest) (*IssuedToken, error) {
@@ -236,7 +236,7 @@ func TestIssueTokenCarriesEverything(t *testing.T) {
 func TestLeaderCannotSwapAToken(t *testing.T) {
 	c, server, peers, _ := twoNodes(t)
 	checkpoint := []byte("what node-2 pins")
-	request := IssueTokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, Checkpoint: checkpoint, Operator: "uid:0@node-2"}
+	request := IssueTokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, CheckpointHash: sha256.Sum256(checkpoint), Operator: "uid:0@node-2"}
 	good := c.token(t, cluster.TokenJoin, sha256.Sum256(checkpoint))
 	for name, swap := range map[string]func(*Token){
 		"checkpoint": func(k *Token) { k.Checkpoint = [32]byte{1} },
@@ -316,9 +316,8 @@ func TestMembersCannotImpersonate(t *testing.T) {
 		}
 	}
 	for name, request := range map[string]IssueTokenRequest{
-		"no checkpoint":    {Kind: cluster.TokenJoin, TTL: time.Hour, Operator: "uid:0@node-2"},
-		"large checkpoint": {Kind: cluster.TokenJoin, TTL: time.Hour, Operator: "uid:0@node-2", Checkpoint: make([]byte, cluster.MaxInlineCheckpointBytes+1)},
-		"no time":          {Kind: cluster.TokenRead, Operator: "uid:0@node-2"},
+		"no checkpoint": {Kind: cluster.TokenJoin, TTL: time.Hour, Operator: "uid:0@node-2"},
+		"no time":       {Kind: cluster.TokenRead, Operator: "uid:0@node-2"},
 	} {
 		if _, err := peers.IssueToken(t.Context(), "node-1", c.hash(t), request); !errors.Is(err, cluster.ErrInvalid) {
 			t.Errorf("a token with %s: %v, want %v", name, err, cluster.ErrInvalid)
@@ -347,8 +346,8 @@ func TestPeerRecovery(t *testing.T) {
 	at := time.Date(2026, 12, 21, 22, 0, 0, 0, time.UTC)
 	want := LogState{End: cluster.LogEnd{Index: 42, Term: 7, Time: at}, Epoch: 3, Voter: true}
 	server.node.logEnd = func() (LogState, error) { return want, nil }
-	if state, known, err := peers.LogEnd(t.Context(), "node-1"); err != nil || state != want || !known {
-		t.Errorf("the log is %+v, %v, %v", state, known, err)
+	if state, err := peers.LogEnd(t.Context(), "node-1"); err != nil || state != want {
+		t.Errorf("the log is %+v, %v", state, err)
 	}
 	var told string
 	server.node.cutOff = func(node string, epoch uint64, when time.Time) error {

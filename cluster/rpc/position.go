@@ -73,7 +73,7 @@ func (r readControl) Position(ctx context.Context, in *jacov1.PositionRequest) (
 	return r.server.Position(ctx, in)
 }
 
-// Position returns the node's verification state. Nodes of earlier releases return an error.
+// Position returns the node's verification state.
 func (c *Client) Position(ctx context.Context) (*Position, error) {
 	out, err := c.api.Position(ctx, &jacov1.PositionRequest{})
 	if err != nil {

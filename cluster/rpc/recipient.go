@@ -29,7 +29,7 @@ type Recipient struct {
 	Key string
 	// Earlier lists the recipients that a rotation of the cluster secret is replacing.
 	Earlier []string
-	// Checked is set if the node has tried to decrypt the file. Releases before 0.6.0 do not try.
+	// Checked is set if the node has tried to decrypt the file.
 	Checked bool
 	// Opens is set if the unit's key decrypts the file, and the file's MAC is valid.
 	Opens bool

@@ -286,9 +286,6 @@ func withJoinAdvice(err error) error {
 }
 
 // newTokenAdvice returns advice on how to create a new token of the given kind.
-//
-// Keep the words "jaco bootstrap token". Older clients append their own advice to a message that
-// lacks those words.
 func newTokenAdvice(kind cluster.TokenKind) string {
 	if kind == cluster.TokenRead {
 		return "run `jaco bootstrap token --read` on a member to create a new token"

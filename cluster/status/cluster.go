@@ -120,3 +120,13 @@ func mergeRepeats(message string, names []string) string {
 	}
 	return strings.Join(merged, "; ")
 }
+
+// WarningAboutTag returns the warning that names a refused, ignored or expired tag, or "".
+func (c *Cluster) WarningAboutTag(tag string) string {
+	for _, w := range c.WarningDetails {
+		if w.Tag == tag {
+			return w.Message
+		}
+	}
+	return ""
+}

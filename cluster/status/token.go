@@ -15,7 +15,7 @@ type Token struct {
 	Owner string             `json:"owner"` // "" if no signer owns the token
 	State cluster.TokenState `json:"state"`
 	// Node is the node through which the token was issued. Node and IssuedAt are empty if the
-	// token is older than FormatRelease3.
+	// token was issued before release 0.3.
 	Node      string     `json:"node"`
 	IssuedAt  *time.Time `json:"issued_at"`
 	ExpiresAt time.Time  `json:"expires_at"`

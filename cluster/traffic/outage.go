@@ -238,7 +238,7 @@ func (w *outageWatch) describe(service string, bad []BadReplica) string {
 // isHanging reports whether most of the failed requests got no response.
 func (c Counts) isHanging() bool { return 2*c.allErrors() < c.failed() }
 
-// describeFailures says how most of the failed requests have failed. Older nodes report no status codes.
+// describeFailures says how most of the failed requests have failed.
 func describeFailures(c Counts, f Failures) string {
 	statuses := byFrequency(f.Statuses)
 	switch {

@@ -61,7 +61,11 @@ func TestUnreportedFindsEveryReport(t *testing.T) {
 				}
 			}
 			record := func(e JournalEntry) { // the rig's entries are from node-1
-				r.Must(r.State.Downgrade(&cluster.RecordEvents{Events: []cluster.Event{e.Event()}}))
+				event := e.Event()
+				if format < cluster.FormatOldest { // old logs have only the message
+					event.Timing = cluster.ClaimTiming{}
+				}
+				r.Must(&cluster.RecordEvents{Events: []cluster.Event{event}})
 			}
 			altered := journal[0]
 			altered.Detail = "another detail"

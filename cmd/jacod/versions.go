@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 	"github.com/jaco-sh/jaco/cmd/jacod/node"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
@@ -39,6 +40,13 @@ func runVersion(ctx context.Context, file string, run func(context.Context, node
 		return upgrade.StartGuard(ctx, thisProgram, guardCommand, "--detach", dataDir, version)
 	}
 	process.Enter()
+	data, err := datadir.LoadFormat(dataDir, version)
+	if err != nil {
+		return err
+	}
+	if err := process.RefuseSkippedRelease(data.Format); err != nil {
+		return err
+	}
 	running, replace := context.WithCancelCause(ctx)
 	defer replace(nil)
 	machine := node.ThisMachine()

@@ -10,14 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
-// oldestRelease is the release before this one, which is the oldest that jaco works with. Raise it with
-// cluster.FormatOldest.
-const oldestRelease = "0.8"
-
-var errOldNode = errors.New("this jaco needs jacod " + oldestRelease + " or later")
+var errOldNode = errors.New("this jaco needs jacod " + cluster.OldestRelease + " or later")
 
 // newVersionCheck returns a function that checks a node's version. It refuses a node that is too old, and warns once if
 // this program is older than the node. An older program refuses the fields that it does not know, and overlooks new
@@ -45,10 +42,10 @@ func newVersionCheck(root *cobra.Command) func(nodeVersion string) error {
 	}
 }
 
-// isTooOld reports whether a node is older than oldestRelease. Such a node omits the version from its position.
+// isTooOld reports whether a node is older than cluster.OldestRelease. Such a node omits the version from its position.
 func isTooOld(nodeVersion string) bool {
 	release := releaseOf(nodeVersion)
-	return nodeVersion == "" || release != nil && slices.Compare(release, releaseOf(oldestRelease)) < 0
+	return nodeVersion == "" || release != nil && slices.Compare(release, releaseOf(cluster.OldestRelease)) < 0
 }
 
 // releaseOf returns the major and minor numbers of a version, or nil for a development build without a release tag.

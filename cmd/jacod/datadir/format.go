@@ -68,8 +68,7 @@ func SaveFormat(dataDir string, f Format) error {
 // version are rejected.
 const fileVersion = 1
 
-// WithVersion inserts the version field into an encoded JSON object. Builds that predate the field
-// ignore it.
+// WithVersion inserts the version field into an encoded JSON object.
 func WithVersion(object []byte) []byte {
 	return append(fmt.Appendf(nil, `{"version":%d,`, fileVersion), object[1:]...)
 }

@@ -48,12 +48,8 @@ func (r reporter) Record(ctx context.Context, events []cluster.Event) error {
 	return r.member.raftLog.RecordEvents(ctx, events)
 }
 
-// Volumes implements agent.Reporter. It drops the report while the cluster's log format does not
-// support volume reports. Until the format is raised, the replica records show where the data is.
+// Volumes implements agent.Reporter.
 func (r reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) error {
-	if r.member.state.Permits(report) != nil {
-		return nil
-	}
 	return r.member.raftLog.Propose(ctx, report)
 }
 

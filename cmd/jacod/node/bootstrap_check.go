@@ -78,7 +78,7 @@ func probeWithToken(ctx context.Context, config config.Config, token rpc.Token, 
 		return err
 	}
 	paths.address = nodeaddress.ControlPort(config, met.Advertised)
-	met.Warnings, met.PathProblem = paths.run(ctx, hello.Way)
+	met.Warnings, met.PathProblem = paths.run(ctx)
 	return nil
 }
 

@@ -135,7 +135,7 @@ func (d *Node) checkJoin(ctx context.Context, client *rpc.JoinClient, request *r
 	warnings, err := pathCheck{
 		server: request.Server, token: request.Token, dial: d.machine.Dial, clock: d.clock,
 		name: d.config.Name, address: nodeaddress.ControlPort(d.config, address), greeting: greeting,
-	}.run(ctx, hello.Way)
+	}.run(ctx)
 	if isInbound(err) {
 		return nil, address, nil, fmt.Errorf("%w\n%s", err, chooser.RetryAdvice(address))
 	} else if _, outbound := errors.AsType[*outboundError](err); outbound {

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"crypto/rand"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -123,12 +125,15 @@ func TestCheckpointFiles(t *testing.T) {
 	voter.stop(t)
 }
 
-// Tokens from before cluster.FormatRelease3 hold their checkpoints.
+// The stored tokens of release 0.2 hold their checkpoints.
 func TestJoinWithInlineCheckpoint(t *testing.T) {
 	voter, worker := startTokenCluster(t)
 	m := voter.daemon.member.Load()
-	request := rpc.IssueTokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, Operator: "uid:0@n1", Checkpoint: rig.Must[[]byte](t)(m.tokens.OwnCheckpoint(t.Context()))}
-	token := rig.Must[*rpc.IssuedToken](t)(m.tokens.Request(t.Context(), request, "")).Token
+	checkpoint := rig.Must[[]byte](t)(m.tokens.OwnCheckpoint(t.Context()))
+	token := rig.Must[rpc.Token](t)(rpc.NewToken(rand.Reader, cluster.TokenJoin, m.identity.AuthorityHash(), sha256.Sum256(checkpoint)))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.PutToken{Token: cluster.Token{
+		ID: token.ID, Kind: cluster.TokenJoin, Hash: token.Hash(), Checkpoint: checkpoint, ExpiresAt: time.Now().Add(time.Hour),
+	}}))
 	joined := rig.Must[*testNode](t)(worker.tryJoin(t, "n3", token))
 	for _, n := range []*testNode{joined, worker, voter} {
 		n.stop(t)

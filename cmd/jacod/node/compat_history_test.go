@@ -8,11 +8,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/proof"
@@ -62,30 +62,26 @@ func TestHistoryOfReleases(t *testing.T) {
 	}
 }
 
+// entriesForASegment is the number of audit entries at which the oldest are moved into a segment.
+const entriesForASegment = 2048
+
 // sealReleasedAudit adds entries under the release's log format until the release's entries are in
 // an audit segment. It then points the cluster at the unpacked repository, because the archive names a
 // path on another machine.
 func sealReleasedAudit(t *testing.T, n *testNode) {
 	t.Helper()
+	event := &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventEngineBack, Node: "node-1"}}}
+	appendToLog(t, n.config.DataDir, slices.Repeat([][]byte{encodedAt(t, n.clock(), event)}, entriesForASegment)...)
 	m, stop := openStoresAt(t, n.config.DataDir, n.clock)
 	defer stop()
-	var proposers errgroup.Group // concurrent proposals share their fsyncs
-	for range 32 {
-		proposers.Go(func() (err error) {
-			for err == nil && m.state.Read().LastSegment(cluster.AuditSegment).Last == 0 {
-				err = m.raftLog.ProposeAsLeader(t.Context(), &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventEngineBack, Node: "node-1"}}})
-			}
-			return err
-		})
+	if m.state.Read().LastSegment(cluster.AuditSegment).Last == 0 {
+		t.Fatal("the release's entries are not in a segment")
 	}
-	check(t, proposers.Wait())
-	if m.state.Read().Format() < cluster.FormatRelease2 {
-		check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatRelease2}))
-	}
-	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.MoveRepo{URL: filepath.Join(n.config.DataDir, "repo.git")}))
 	if files := plainSegments(t, n); m.state.Read().Format() < cluster.FormatRelease3 && len(files) != 1 {
 		t.Fatalf("uncompressed segments: %q", files)
 	}
+	check(t, m.leaveOldFormat(t.Context()))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.MoveRepo{URL: filepath.Join(n.config.DataDir, "repo.git")}))
 }
 
 // plainSegments returns the uncompressed audit segments, which formats before FormatRelease3 write.

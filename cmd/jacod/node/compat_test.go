@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -68,6 +69,7 @@ var packingTimes = map[string]time.Time{
 	"0cb93fdd": time.Date(2027, 1, 1, 3, 39, 0, 0, time.UTC),
 	"68b16c94": time.Date(2027, 1, 1, 22, 48, 0, 0, time.UTC),
 	"26f8cf41": time.Date(2027, 1, 4, 12, 45, 0, 0, time.UTC),
+	"368c717f": time.Date(2027, 1, 9, 10, 51, 0, 0, time.UTC),
 }
 
 // compatTime returns the time at which the archive of 813dd17 was made.
@@ -130,6 +132,9 @@ func TestDataOf813dd17(t *testing.T) {
 	}
 	for _, opening := range []string{"opened first", "opened again"} {
 		m, stop := openStores(t, filepath.Join(dir, "data"))
+		if opening == "opened first" {
+			checkGate(t, m)
+		}
 		if err := m.guard.problem(m.state.Read()); err != nil {
 			t.Errorf("%s: the agent may not act on it: %v", opening, err)
 		}
@@ -166,15 +171,40 @@ func TestDataOf813dd17(t *testing.T) {
 	checkBundle(t, dir)
 }
 
-// checkVolumes raises the log format, as a leader does once all members support it, and checks that
-// the deployments' volumes then get their records.
+// checkGate checks that a member with data from before the previous release changes nothing, and reports
+// what to do. It then raises the log format, as a leader does.
+func checkGate(t *testing.T, m *member) {
+	t.Helper()
+	if err := m.guard.problem(m.state.Read()); !errors.Is(err, errOldFormat) || (guardedViews{m.guard}).View() != nil {
+		t.Errorf("the agent may act on old data: %v", err)
+	}
+	err := m.raftLog.ProposeAsLeader(t.Context(), &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventEngineBack}}})
+	if !errors.Is(err, cluster.ErrFormat) {
+		t.Errorf("a proposal in the old format returned %v", err)
+	}
+	if m.raftProtocol() != identity.ProtocolRaftUpgrade() {
+		t.Error("the node can get the votes of older releases")
+	}
+	const advice = "on every node"
+	if warnings := m.api.Status().Cluster.Warnings; !strings.Contains(strings.Join(warnings, "\n"), advice) {
+		t.Errorf("status warns only of %q", warnings)
+	}
+	if hb := m.heartbeats.build(noRound); hb.Ready || !strings.Contains(hb.Reason, advice) {
+		t.Errorf("the heartbeat reports ready: %t, with the reason %q", hb.Ready, hb.Reason)
+	}
+
+	check(t, m.leaveOldFormat(t.Context()))
+	if m.hasOldData() || m.raftProtocol() != identity.ProtocolRaft {
+		t.Error("the node still waits after the raise")
+	}
+}
+
+// checkVolumes checks that the scheduler records the volumes of the first release, which had no such records.
 func checkVolumes(t *testing.T, m *member) {
 	t.Helper()
-	before := m.state.Read()
-	if volumes := before.Volumes(); before.Format() != cluster.FormatRelease1 || len(volumes) != 0 {
-		t.Errorf("format %d with volumes %+v", before.Format(), volumes)
+	if volumes := m.state.Read().Volumes(); len(volumes) != 0 {
+		t.Errorf("volumes %+v", volumes)
 	}
-	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
 	result := scheduler.Compute(scheduler.InputOf(m.state.Read(), m.verifier.View(), compatTime()))
 	if result.Plan == nil || len(result.Plan.Create)+len(result.Plan.Stop)+len(result.Plan.Lose) > 0 {
 		t.Fatalf("running containers were changed:\n%s", result)
@@ -230,8 +260,10 @@ func TestDataOf68b16c94(t *testing.T) { checkDataOfRelease(t, "68b16c94", 16) }
 
 func TestDataOf26f8cf41(t *testing.T) { checkDataOfRelease(t, "26f8cf41", 17) }
 
+func TestDataOf368c717f(t *testing.T) { checkDataOfRelease(t, "368c717f", 18) }
+
 // checkDataOfRelease opens the data directory of a release, raises the log format and opens it
-// again. Status, volumes, backup records and the audit log must be the same at every step.
+// again. Status, volumes, backup records and the audit log must match those of the release.
 func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 	dir := unpackRelease(t, release)
 	checkBundle(t, dir)
@@ -265,24 +297,27 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 		}
 	}
 
-	m, stop := open()
-	verify(m, releasedFormat)
 	// The archive has no backups. Add a record with the fields that the release writes.
 	at := clock()
 	backups = []cluster.Backup{{
 		Deployment: "store", Volume: "data", Node: "node-1", Target: "nas", Began: at, Ended: at, Saved: at, Proved: at,
 		Size: 4096, Added: 512, Kept: []time.Time{at, at.Add(-time.Hour)},
 	}}
-	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", DockerName: "jaco_store_data", Backup: backups[0]}))
+	report := &cluster.ReportBackup{Node: "node-1", DockerName: "jaco_store_data", Backup: backups[0]}
+	appendToLog(t, filepath.Join(dir, "data"), encodedAt(t, at, report))
 	if releasedFormat >= cluster.FormatRelease3 {
 		backups[0].DockerName = "jaco_store_data"
 	}
-	stop()
 
-	m, stop = open()
-	verify(m, releasedFormat)
+	m, stop := open()
+	if format := m.state.Read().Format(); format != releasedFormat {
+		t.Fatalf("log format %d, want %d", format, releasedFormat)
+	}
+	if releasedFormat < cluster.FormatOldest {
+		checkGate(t, m)
+	}
+	verify(m, cluster.FormatOldest)
 	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
-	verify(m, cluster.FormatNewest)
 	stop()
 
 	m, stop = open()

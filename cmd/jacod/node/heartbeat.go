@@ -191,7 +191,7 @@ func (p *heartbeatSender) fetchLeaderIndex(ctx context.Context, leader string) {
 	}
 	soft, err := m.peers.Soft(ctx, leader, indexOnly())
 	if err != nil {
-		p.askAt = time.Now().Add(p.askBackoff.Next()) // an older leader's large responses can saturate its uplink
+		p.askAt = time.Now().Add(p.askBackoff.Next()) // the leader may be overloaded
 		m.logger.Debug("cannot get the leader's applied index", "leader", leader, "error", err)
 		return
 	}

@@ -27,7 +27,7 @@ func TestOlderMembers(t *testing.T) {
 		{Name: "replaced", Version: "1"}, {Name: "trial", Version: "2"},
 	}
 	heard := func(version string, format uint32) liveness.LastHeartbeat {
-		return liveness.LastHeartbeat{Heartbeat: liveness.Heartbeat{Version: version, Format: format, Features: []string{liveness.FeatureCertificates}}}
+		return liveness.LastHeartbeat{Heartbeat: liveness.Heartbeat{Version: version, Format: format}}
 	}
 	soft := map[string]liveness.LastHeartbeat{
 		"new": heard("2", cluster.FormatNewest), "old": heard("1", 0), "replaced": heard("2", cluster.FormatNewest),
@@ -69,8 +69,8 @@ func TestDataOfANewerJacod(t *testing.T) {
 	}
 }
 
-// addNewerEntry appends an entry with an unknown field to the raft log.
-func addNewerEntry(t *testing.T, dataDir string) {
+// appendToLog appends encoded entries to the raft log of a stopped node, as another release would have.
+func appendToLog(t *testing.T, dataDir string, entries ...[]byte) {
 	t.Helper()
 	log, err := raftboltdb.NewBoltStore(filepath.Join(dataDir, datadir.RaftDirectory, "raft.db"))
 	check(t, err)
@@ -78,9 +78,18 @@ func addNewerEntry(t *testing.T, dataDir string) {
 	check(t, err)
 	var before raft.Log
 	check(t, log.GetLog(last, &before))
+	var logs []*raft.Log
+	for i, data := range entries {
+		logs = append(logs, &raft.Log{Index: last + 1 + uint64(i), Term: before.Term, Type: raft.LogCommand, Data: data})
+	}
+	check(t, errors.Join(log.StoreLogs(logs), log.Close()))
+}
+
+// addNewerEntry appends an entry with an unknown field to the raft log.
+func addNewerEntry(t *testing.T, dataDir string) {
+	t.Helper()
 	data := protowire.AppendTag(encoded(t, &cluster.RecordEvents{}), 1000, protowire.VarintType)
-	entry := &raft.Log{Index: last + 1, Term: before.Term, Type: raft.LogCommand, Data: protowire.AppendVarint(data, 1)}
-	check(t, errors.Join(log.StoreLog(entry), log.Close()))
+	appendToLog(t, dataDir, protowire.AppendVarint(data, 1))
 }
 
 // TestLogOfANewerJacod checks that a cluster's only voter takes no action if it cannot read a log

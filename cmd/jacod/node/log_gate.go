@@ -173,7 +173,7 @@ func (g *logGate) permitToken(node string, request *rpc.IssueTokenRequest) error
 			return fmt.Errorf("%w: the cluster has %d tokens: run the command on %s", rpc.ErrForbidden, cluster.MaxWorkerTokens, strings.Join(voters, " or "))
 		}
 	}
-	return g.quotas.Charge(node, cluster.KindPutToken, len(request.Checkpoint)+len(request.Operator), g.clock())
+	return g.quotas.Charge(node, cluster.KindPutToken, len(request.Operator), g.clock())
 }
 
 // permitNodeUpdate reports whether the leader may write a node's record now. An update caused by

@@ -154,14 +154,8 @@ func (r *recovery) survey(ctx context.Context, servers []consensus.Server) ([]co
 			continue // its key is unknown, so it cannot be authenticated
 		}
 		asking.Go(func() {
-			state, tells, err := r.peers.LogEnd(ctx, server.Name)
+			state, err := r.peers.LogEnd(ctx, server.Name)
 			survivor := consensus.Survivor{Name: server.Name, Log: state.End, Epoch: state.Epoch, Voter: state.Voter}
-			if node, found := r.state.Read().Node(server.Name); !tells {
-				survivor.Version = "of an older version"
-				if found && node.Version != "" {
-					survivor.Version = node.Version
-				}
-			}
 			mu.Lock()
 			defer mu.Unlock()
 			switch {

@@ -85,7 +85,7 @@ func (r *recovery) hasSteadyVoter(ctx context.Context, except string) bool {
 	epoch := consensus.EpochOf(r.consensus.Term())
 	voters := slices.DeleteFunc(r.raftLog.Voters(), func(name string) bool { return name == r.node || name == except })
 	return anyNode(ctx, voters, surveyTimeout, func(ctx context.Context, voter string) bool {
-		state, _, err := r.peers.LogEnd(ctx, voter)
+		state, err := r.peers.LogEnd(ctx, voter)
 		return err == nil && state.Steady && state.Epoch == epoch
 	})
 }

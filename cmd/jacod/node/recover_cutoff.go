@@ -25,8 +25,7 @@ const (
 	// cutOffInterval is the time between attempts to send a cut-off to a lost node. A connection
 	// from a lost node triggers an earlier attempt.
 	cutOffInterval = 30 * time.Second
-	// cutOffRetryDelay is the minimum time between two attempts to send a cut-off. It limits the
-	// retries to older versions of jacod, which reject every attempt.
+	// cutOffRetryDelay is the minimum time between two attempts to send a cut-off.
 	cutOffRetryDelay = time.Second
 	// refusedCutOffWarningDuration is how long status shows a cut-off that this node refused.
 	refusedCutOffWarningDuration = 10 * time.Minute

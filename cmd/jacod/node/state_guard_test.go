@@ -145,7 +145,12 @@ func (r *guardRig) apply(commands ...cluster.Command) {
 
 func encoded(t *testing.T, command cluster.Command) []byte {
 	t.Helper()
-	data, err := cluster.Encode(cluster.Entry{Time: noTime.AddDate(2026, 0, 0), Actor: cluster.Actor{Kind: cluster.ActorNode, Name: "n1"}, Command: command})
+	return encodedAt(t, noTime.AddDate(2026, 0, 0), command)
+}
+
+func encodedAt(t *testing.T, at time.Time, command cluster.Command) []byte {
+	t.Helper()
+	data, err := cluster.Encode(cluster.Entry{Time: at, Actor: cluster.Actor{Kind: cluster.ActorNode, Name: "n1"}, Command: command})
 	check(t, err)
 	return data
 }

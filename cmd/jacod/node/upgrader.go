@@ -6,7 +6,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/liveness"
-	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -25,10 +24,7 @@ func (m *member) openUpgrader() {
 			return nil
 		},
 		Changed: m.verifier.Changed, Look: m.upgradeSituation, Problem: m.healthProblem,
-		Format: func() (uint32, error) {
-			f, err := datadir.LoadFormat(m.config.DataDir, m.config.Version)
-			return f.Format, err
-		},
+		Format: m.dataFormat.Load, Incompatible: m.uncompiledProblem,
 		Download: upgrade.DefaultDownloader(), Record: reporter{m}.Record, Beat: m.heartbeats.trigger,
 		Clock: m.clock, Logger: m.logger.With("component", "upgrade"),
 	})
@@ -85,6 +81,15 @@ func (m *member) healthProblem(context.Context) string {
 	}
 	if index := m.state.Read().Index(); index+consensus.CaughtUp < status.Index {
 		return fmt.Sprintf("this node is %d raft log entries behind the leader", status.Index-index)
+	}
+	return ""
+}
+
+// uncompiledProblem returns why this version cannot take over the revisions that run, or "".
+func (m *member) uncompiledProblem() string {
+	if err := m.verifier.CheckRunningRevisions(); err != nil {
+		return fmt.Sprintf("%v; correct the file, set upgrade.version to the version that runs, "+
+			"and then request %s again in another commit", err, m.config.Version)
 	}
 	return ""
 }

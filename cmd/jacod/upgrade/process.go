@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 )
 
@@ -131,6 +132,26 @@ func (p *Process) NoteEnd(ended error) {
 	}); err != nil {
 		p.Logger.Warn("cannot record why the version on trial exited", "error", err)
 	}
+}
+
+// RefuseSkippedRelease ends the trial of this version if the node's data, which has the given format, is
+// older than the previous release. It then execs the previous version. Opening the data could raise its
+// format, and so end the way back. It returns nil if this version may open the data.
+func (p *Process) RefuseSkippedRelease(format uint32) error {
+	if format >= cluster.FormatOldest {
+		return nil
+	}
+	choice, err := p.Store.Load()
+	if err != nil || !p.OnTrial(&choice) {
+		return nil // as in Enter, an unreadable choice means that no version is on trial
+	}
+	reason := fmt.Sprintf("an upgrade by commit cannot skip a release, and this node's data is from before %s: "+
+		"install the package of jacod %s on every node instead", cluster.OldestRelease, p.Self.Version)
+	if _, err := p.Store.Change(func(c *Choice) { c.GiveUp(reason) }); err != nil {
+		return fmt.Errorf("%s: %w", reason, err)
+	}
+	p.Logger.Error("this version failed its trial; rolling back to the previous version", "reason", reason)
+	return p.Replace()
 }
 
 // OnTrial reports whether this process runs the version on trial.

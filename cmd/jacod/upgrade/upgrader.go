@@ -45,8 +45,11 @@ type Deps struct {
 	// healthy.
 	Problem func(ctx context.Context) string
 	// Format returns the format of this node's data directory.
-	Format   func() (uint32, error)
-	Download Downloader
+	Format func() uint32
+	// Incompatible returns why this version cannot take over what the cluster runs, or "". That fails a
+	// trial at once.
+	Incompatible func() string
+	Download     Downloader
 	// Replace shuts the node down so that the process can exec the selected version.
 	Replace func()
 	Record  func(ctx context.Context, events []cluster.Event) error
@@ -209,16 +212,12 @@ func (u *Upgrader) fetch(ctx context.Context, wanted *desired.Upgrade) error {
 	if wanted.Version == u.deps.Process.Installed.Version {
 		return nil
 	}
-	format, err := u.deps.Format()
-	if err != nil {
-		return err
-	}
 	u.prune(wanted.Version) // earlier downloads may have failed their check
 	path, err := u.deps.Process.Store.Fetch(ctx, u.deps.Download, wanted)
 	if err != nil {
 		return err
 	}
-	return CheckProgram(ctx, path, wanted.Version, format)
+	return CheckProgram(ctx, path, wanted.Version, u.deps.Format())
 }
 
 // runTrial runs the trial of the current process. It returns when the trial ends or ctx is done.
@@ -227,6 +226,10 @@ func (u *Upgrader) runTrial(ctx context.Context, version string) {
 	begun, problem := u.deps.Clock(), "the node was not Ready yet"
 	since, edge := begun, false // the variable since holds the start of the current healthy period
 	for {
+		if why := u.deps.Incompatible(); why != "" {
+			u.failTrial(ctx, version, why)
+			return
+		}
 		now := u.deps.Clock()
 		if found := u.deps.Problem(ctx); found != "" {
 			problem, since = found, now
@@ -240,7 +243,7 @@ func (u *Upgrader) runTrial(ctx context.Context, version string) {
 		case !edge && well >= trialPeriod:
 			edge, since = u.updateTrial(func(c *Choice) { c.Trial.Edge = true }), now
 		case now.Sub(begun) >= Patience:
-			u.failTrial(ctx, version, problem)
+			u.failTrial(ctx, version, fmt.Sprintf("the new version did not pass its trial within %s: %s", Patience, problem))
 			return
 		}
 		if !wait.Sleep(ctx, time.Second) {
@@ -280,13 +283,11 @@ func (u *Upgrader) prune(keep ...string) {
 	}
 }
 
-func (u *Upgrader) failTrial(ctx context.Context, version, problem string) {
-	if !u.updateTrial(func(c *Choice) {
-		c.GiveUp(fmt.Sprintf("the new version did not pass its trial within %s: %s", Patience, problem))
-	}) {
+func (u *Upgrader) failTrial(ctx context.Context, version, reason string) {
+	if !u.updateTrial(func(c *Choice) { c.GiveUp(reason) }) {
 		return
 	}
-	u.deps.Logger.Error("this version failed its trial; rolling back to the previous version", "version", version, "reason", problem)
+	u.deps.Logger.Error("this version failed its trial; rolling back to the previous version", "version", version, "reason", reason)
 	u.deps.Replace()
 	<-ctx.Done()
 }

@@ -50,8 +50,9 @@ func newNode(t *testing.T, store *Store, running string, want *desired.Upgrade) 
 			in.Leader.Nodes["a"] = liveness.LastHeartbeat{Heartbeat: liveness.Heartbeat{Index: in.Leader.Index, Upgrade: n.upgrader.Status()}}
 			return in
 		},
-		Problem: func(context.Context) string { return n.problem }, Format: func() (uint32, error) { return 1, nil },
-		Download: Downloader{Transport: transport(func(*http.Request) string { return fakeJacod }), MaxSize: 1000, Timeout: time.Hour},
+		Problem: func(context.Context) string { return n.problem }, Format: func() uint32 { return 1 },
+		Incompatible: func() string { return "" },
+		Download:     Downloader{Transport: transport(func(*http.Request) string { return fakeJacod }), MaxSize: 1000, Timeout: time.Hour},
 		Record: func(_ context.Context, events []cluster.Event) error {
 			n.events = append(n.events, events...)
 			return nil
@@ -161,6 +162,60 @@ func TestUpgraderGivesUp(t *testing.T) {
 			t.Errorf("with a wrong sum: %+v", again.upgrader.Status())
 		}
 	})
+}
+
+func TestIncompatibleVersionFailsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := NewStore(t.TempDir(), atomicfile.Disk{})
+		want := release("v2.0.0", "https://example.com", fakeJacod)
+		newNode(t, store, "v1.0.0", want).run(t, time.Hour)
+		next := newNode(t, store, "v2.0.0", want)
+		const reason = "compose.yaml:3: invalid size"
+		next.upgrader.deps.Incompatible = func() string { return reason }
+		if took := next.run(t, time.Hour); !next.replaced || took >= trialPeriod {
+			t.Errorf("replaced is %v after %s", next.replaced, took)
+		}
+		if choice, err := store.Load(); err != nil || choice.Version != "" || choice.GivenUp.Reason != reason {
+			t.Errorf("the choice is %+v, %v", choice, err)
+		}
+	})
+}
+
+func TestUpgradeByCommitSkipsNoRelease(t *testing.T) {
+	for name, test := range map[string]struct {
+		format           uint32
+		onTrial, refused bool
+	}{
+		"from the previous release": {format: cluster.FormatOldest, onTrial: true},
+		"from an older release":     {format: cluster.FormatOldest - 1, onTrial: true, refused: true},
+		"with a package":            {format: cluster.FormatOldest - 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := NewStore(t.TempDir(), atomicfile.Disk{})
+			if test.onTrial {
+				_, err := store.Change(func(c *Choice) {
+					c.Ask("v2.0.0", "v1.0.0")
+					c.Try("v2.0.0", "")
+				})
+				check(t, err)
+			}
+			p := newNode(t, store, "v2.0.0", nil).Process
+			started := ""
+			p.Exec = func(path string, _, _ []string) error {
+				started = path
+				return os.ErrProcessDone
+			}
+			err := p.RefuseSkippedRelease(test.format)
+			if (err != nil) != test.refused || (started == p.Installed.Path) != test.refused {
+				t.Fatalf("started %q: %v", started, err)
+			}
+			choice, err := store.Load()
+			check(t, err)
+			if test.refused && (choice.Version != "" || !strings.Contains(choice.GivenUp.Reason, "on every node")) {
+				t.Errorf("the choice is %+v", choice)
+			}
+		})
+	}
 }
 
 // TestUpgraderPrunesRejectedPrograms downloads programs that report another version than the

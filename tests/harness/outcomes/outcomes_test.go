@@ -35,24 +35,6 @@ func TestStatus(t *testing.T) {
 	})
 }
 
-// A node of a released version sends no outcome.
-func TestLegacyOutcome(t *testing.T) {
-	Run(t, func(t *testing.T, w *World, want Want) {
-		st := w.Status()
-		d := &st.Deployments[0]
-		switch {
-		case len(d.Outcome.LaggingNodes) > 0: // such a node does not compare the ingress nodes
-			want.Outcome = status.OutcomeDeployed
-		case want.Outcome == status.OutcomeHeld && want.HasLaterCommit: // its status does not show that hold
-			want.Outcome = status.OutcomeRollingOut
-		}
-		d.Outcome = status.Outcome{}
-		if st.AddLegacyOutcomes(); d.Outcome.State != want.Outcome {
-			t.Errorf("the outcome is %s, want %s", d.Outcome.State, want.Outcome)
-		}
-	})
-}
-
 func TestReceipt(t *testing.T) {
 	Run(t, func(t *testing.T, w *World, want Want) {
 		if _, err := receipt.Draft(w.Input(), Deployment); (err == nil) != want.Receipt {

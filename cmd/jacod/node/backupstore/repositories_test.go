@@ -72,6 +72,26 @@ func (f *archiveFixture) saveFile(a *Store, name cluster.DataName, content strin
 	return saved
 }
 
+// saveShared is like saveFile, but writes to the shared repository, as release 0.2 did.
+func (f *archiveFixture) saveShared(name cluster.DataName, content string) backup.Info {
+	f.t.Helper()
+	directory := f.t.TempDir()
+	f.must(os.WriteFile(filepath.Join(directory, "file"), []byte(content), 0o600))
+	r, err := f.locate(f.t.Context(), f.target, name, true)
+	f.must(err)
+	place := r.Top
+	place.Password = f.passwords[0]
+	source := archive.Source{Cluster: f.Cluster, Deployment: name.Deployment, Volume: name.Volume}
+	snapshot, err := f.client.Save(f.t.Context(), place, source, archive.Input{Directory: directory})
+	f.must(err)
+	snapshot.ID = backupID{name, sharedRepository, snapshot.ID}.String()
+	saved := savedData(&snapshot)
+	saved.Repository = snapshot.Repository
+	saved.Place = f.target.Fingerprint()
+	f.record(saved)
+	return saved
+}
+
 func (f *archiveFixture) wantFile(a *Store, saved backup.Info, want string) {
 	f.t.Helper()
 	directory := f.t.TempDir()
@@ -90,14 +110,12 @@ func (f *archiveFixture) wantListed(a *Store, name cluster.DataName, want ...bac
 	return listed
 }
 
-// TestArchiveRepositorySequence makes a backup before log format 10, after it, and after a change
+// TestArchiveRepositorySequence has a backup of release 0.2, a later one, and one after a change
 // of the target's password. A non-voter lists, restores, marks and deletes all three.
 func TestArchiveRepositorySequence(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
-	f.isolated = false
-	shared := f.saveFile(f.Store, archivedVolume, "shared")
-	f.isolated = true
+	shared := f.saveShared(archivedVolume, "shared")
 	worker := f.worker("shop")
 	first := f.saveFile(worker, archivedVolume, "first password")
 	f.passwords = []string{"second", "first"}
@@ -152,10 +170,8 @@ func TestArchiveAsWitness(t *testing.T) {
 func TestArchiveVoterServesOneVolume(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
-	f.isolated = false
 	state := cluster.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
-	secret := f.saveFile(f.Store, state, "the CA's key")
-	f.isolated = true
+	secret := f.saveShared(state, "the CA's key")
 	worker := f.worker("shop")
 	id, err := parseBackupID(secret.ID)
 	f.must(err)
@@ -199,9 +215,7 @@ func TestArchiveOtherDeploymentThroughVoter(t *testing.T) {
 func TestArchiveListWithoutOlderRepository(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
-	f.isolated = false
-	f.saveFile(f.Store, archivedVolume, "shared")
-	f.isolated = true
+	f.saveShared(archivedVolume, "shared")
 	worker := f.worker("shop")
 	saved := f.saveFile(worker, archivedVolume, "new")
 	worker.AskVoters = func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error {
@@ -239,9 +253,7 @@ func TestArchiveStateRepositories(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	state := cluster.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
-	f.isolated = false
-	f.saveFile(f.Store, state, "shared")
-	f.isolated = true
+	f.saveShared(state, "shared")
 	f.saveFile(f.Store, state, "isolated")
 	r, err := StateRepositories(&desired.BackupTarget{Path: f.target.Path, Password: "first"})
 	f.must(err)

@@ -28,7 +28,6 @@ type archiveFixture struct {
 	target    *desired.BackupTarget
 	records   []cluster.Backup
 	passwords []string // of the target, newest first
-	isolated  bool
 	settings  desired.Backup
 	cutOff    bool
 }
@@ -37,12 +36,12 @@ var archivedVolume = cluster.DataName{Deployment: "shop", Volume: "data"}
 
 func newArchiveFixture(t *testing.T) *archiveFixture {
 	t.Helper()
-	f := &archiveFixture{t: t, nas: t.TempDir(), passwords: []string{"first"}, isolated: true}
+	f := &archiveFixture{t: t, nas: t.TempDir(), passwords: []string{"first"}}
 	f.target = &desired.BackupTarget{Name: "nas", Path: filepath.Join(f.nas, "jaco")}
 	f.Store = NewForAgent(Config{
 		Cluster: "c1", Directory: t.TempDir(), Records: func() []cluster.Backup { return f.records },
-		Secrets: fixtureSecrets{f: f}, Isolated: func() bool { return f.isolated },
-		Node: "n1", HasQuorum: func() bool { return !f.cutOff },
+		Secrets: fixtureSecrets{f: f},
+		Node:    "n1", HasQuorum: func() bool { return !f.cutOff },
 		Settings: func() *desired.Cluster { return &desired.Cluster{Backup: &f.settings} },
 	}).(*Store)
 	f.fstab = filepath.Join(t.TempDir(), "fstab")
@@ -100,14 +99,8 @@ func (f *archiveFixture) wantEmpty(directory string) {
 }
 
 func TestArchiveTargetIsOneRepository(t *testing.T) {
-	t.Run("shared", func(t *testing.T) { testTargetIdentity(t, false) })
-	t.Run("isolated", func(t *testing.T) { testTargetIdentity(t, true) })
-}
-
-func testTargetIdentity(t *testing.T, isolated bool) {
 	t.Parallel()
 	f := newArchiveFixture(t)
-	f.isolated = isolated
 	first, err := f.save()
 	f.must(err)
 	remembered := f.records

@@ -15,9 +15,6 @@ import (
 // One node orders a certificate, and the other nodes read the result. Each certificate name has a
 // lock in the raft log, and the first node to acquire the lock places the order. The lock is freed
 // when its holder releases it, is Down or leaves the cluster, or when lockLease expires.
-//
-// Older versions of jacod renew their locks, and after an order has ended, each of their nodes
-// acquires the lock in turn. All versions use the same locks, so a cluster can mix versions.
 
 const (
 	// lockLease is how long a lock is valid. It is longer than any order takes (ingress.OrderTime),
@@ -68,8 +65,8 @@ func (c *Store) lock(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageA
 	return nil, context.Cause(ctx)
 }
 
-// heldByOther reports whether a lock is held by another node, or by an older version of this node's
-// edge. It checks the lock's expiry against this node's clock.
+// heldByOther reports whether a lock is held by another node, or under another session. It
+// checks the lock's expiry against this node's clock.
 func (c *Store) heldByOther(s *cluster.Snapshot, l *cluster.CertificateLock) bool {
 	if l.Node == c.deps.Node && l.Session == lockSession {
 		return false

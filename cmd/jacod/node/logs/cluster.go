@@ -55,15 +55,11 @@ type position struct {
 // cannot be read yields a notice line, not an error. Read must be called only once.
 func (l *ClusterReader) Read(ctx context.Context, each func(rpc.LogLine) error) error {
 	l.positions, l.missed = map[string]*position{}, map[string]bool{}
-	match, err := l.Request.Matcher()
-	if err != nil {
+	if _, err := l.Request.Matcher(); err != nil {
 		return err
 	}
 	seen, begun := false, l.Clock()
 	one := serializeLines(func(line rpc.LogLine) error {
-		if !line.Notice && !match(line.Text) { // older nodes do not filter
-			return nil
-		}
 		seen = seen || !line.Notice
 		return each(line)
 	})

@@ -76,6 +76,15 @@ func (c *Client) WaitInitialized(ctx context.Context) error {
 	return nil
 }
 
+// WaitSupportedFormat waits until this node's state has reached cluster.FormatOldest. The state is below that
+// format while the node replays its log, and until a leader has raised the log of an older release.
+func (c *Client) WaitSupportedFormat(ctx context.Context) error {
+	if !c.AwaitState(ctx, func(s *cluster.Snapshot) bool { return s.Format() >= cluster.FormatOldest }) {
+		return fmt.Errorf("wait for log format %d: %w", cluster.FormatOldest, ctx.Err())
+	}
+	return nil
+}
+
 // ReadIndex gets a read index from the leader. It retries until ctx ends.
 func (c *Client) ReadIndex(ctx context.Context) (uint64, error) {
 	retry := c.NewRetry()

@@ -75,8 +75,7 @@ func (s *Keeper) encryptedValues() ([]desired.EncryptedValue, error) {
 	return desired.EncryptedValues(data), nil
 }
 
-// EncryptToVoters re-encrypts the voters' secrets to exactly the given voters. In a cluster from an
-// older version that has no cluster secret, it also creates that secret. The secret cannot be
+// EncryptToVoters re-encrypts the voters' secrets to exactly the given voters. In a cluster from release 0.1, which has no cluster secret, it also creates that secret. The secret cannot be
 // created twice, because the leader has applied all earlier entries and a deposed leader cannot
 // commit.
 func (s *Keeper) EncryptToVoters(ctx context.Context, voters []string) error {

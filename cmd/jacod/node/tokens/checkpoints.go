@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
-// From cluster.FormatRelease3 on, the raft log holds only the hash of a join token's checkpoint. The
+// The raft log holds only the hash of a join token's checkpoint. The
 // issuing node and the voters store the checkpoint while its token is active. No copy is trusted,
 // because the token's text contains the hash.
 
