@@ -75,7 +75,6 @@ func TestDatabases(t *testing.T) {
 		{name: "the node's state is wiped", run: nodeWiped, long: true},
 		{name: "the folder is renamed", run: renameFolder},
 		{name: "a cluster is formed anew", run: formedAnew, long: true},
-		{name: "an earlier release, and back", run: downgraded, long: true},
 	} {
 		recovered := true
 		t.Run(s.name, func(t *testing.T) {
@@ -101,8 +100,8 @@ func TestDatabases(t *testing.T) {
 // newFleet creates a cluster, deploys the databases and waits until their clients write.
 func newFleet(t *testing.T, databases map[string]database) *fleet {
 	c := stage.NewCluster(t, stage.ClusterConfig{
-		Transport: stage.HTTP, Daemon: startByLink(t),
-		Engine: func(number int, config *rig.EngineConfig) { config.NoLiveRestore = number == plainEngine },
+		Transport: stage.HTTP,
+		Engine:    func(number int, config *rig.EngineConfig) { config.NoLiveRestore = number == plainEngine },
 	})
 	buildImages(c)
 	f := &fleet{Cluster: c, databases: databases, told: map[string]bool{}}

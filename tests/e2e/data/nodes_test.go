@@ -186,29 +186,6 @@ func removeCluster(ctx context.Context, engine *rig.Docker, id string) error {
 	return errors.Join(err, engine.Do(ctx, http.MethodPost, "/networks/prune?"+filter.Encode(), nil, nil))
 }
 
-// watchTime is how long the databases must stay untouched under a jacod that cannot read the state.
-// It is long enough for a leader to be elected and to run the scheduler.
-const watchTime = 30 * time.Second
-
-// downgraded runs an earlier release of jacod on this version's data directories, and then switches
-// back. The earlier release may refuse to start, but no database may be stopped.
-func downgraded(t *testing.T, f *fleet) {
-	f.settle()
-	before := f.started()
-	f.replaceProgram(released(t))
-	for deadline := time.Now().Add(watchTime); time.Now().Before(deadline); stage.Pass(t, time.Second) {
-		if now := f.started(); now != before {
-			t.Fatalf("containers while the earlier release runs:\n%s\nwant them unchanged:\n%s\n%s", now, before, f.Tail(40))
-		}
-	}
-	f.unharmed()
-	f.replaceProgram(rig.Must[string](t)(rig.Bin("jacod")))
-	f.settle()
-	if after := f.started(); after != before {
-		t.Errorf("containers after the earlier release ran:\n%s\nwant them unchanged:\n%s", after, before)
-	}
-}
-
 // started lists all database containers with their start times. Two equal results mean that no
 // container was restarted in between.
 func (f *fleet) started() string {

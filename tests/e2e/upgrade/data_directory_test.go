@@ -23,7 +23,7 @@ exec unshare --mount --propagation slave sh -c 'mount -t tmpfs tmpfs /var/lib &&
 // format 14. The node must reach the newest format, start its deployments, roll back to a revision
 // that the release has deployed, and deploy a new commit.
 func TestReleasedDataDirectory(t *testing.T) {
-	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease, rig.SixthRelease, rig.SeventhRelease} {
+	for _, commit := range []string{"ca5545e7", "0cb93fdd", "68b16c94", "26f8cf41", "368c717f"} {
 		t.Run(commit, func(t *testing.T) {
 			skipOlderIfShort(t, commit)
 			checkReleasedDataDirectory(t, commit)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,12 +18,18 @@ import (
 // backupTime allows for a backup that is due every minute.
 const backupTime = 4 * time.Minute
 
-// TestBackupsSurviveUpgrade backs up a volume with the release that has log format 8, in a mixed
-// cluster, and after the upgrade. It then restores the first of those backups. The volume is on a
-// non-voter, which does not get the password of the old backups.
+// TestBackupsSurviveUpgrade backs up a volume and the cluster's state with an earlier release, and again
+// after the upgrade. It then restores the earlier release's backup of the volume, and finally its backup
+// of the state on a new machine. The volume is on a non-voter, which does not get the password of the
+// old backups.
 func TestBackupsSurviveUpgrade(t *testing.T) {
-	old := buildRelease(t, rig.SecondRelease)
-	present := presentRelease(t)
+	stage.Full(t)
+	for _, commit := range []string{rig.SecondRelease, rig.PreviousRelease} {
+		t.Run(commit, func(t *testing.T) { checkBackupsOfRelease(t, buildRelease(t, commit), presentRelease(t)) })
+	}
+}
+
+func checkBackupsOfRelease(t *testing.T, old, present release) {
 	compose := func(restore string) string {
 		return fmt.Sprintf(`services:
   web: {image: "%s:1", pull_policy: never, volumes: ["data:/data"], deploy: {placement: {constraints: ["node.hostname == n2"]}, update_config: {monitor: 1s}}}
@@ -31,21 +38,27 @@ volumes:
 `, stage.Image, restore)
 	}
 	f := newRolling(t, old, 2)
+	target := filepath.Join(t.TempDir(), "nas")
 	f.Deploy(map[string]string{
-		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
+		"cluster.yaml": fmt.Sprintf(`backup:
+  targets: {nas: {path: %s}}
+  cluster: {schedule: "* * * * *", keep: {last: 20}}
+`, target),
 		stage.Path("shop"): compose(""),
 	})
 	f.Settle(settleTime)
 	running := f.Started("shop")
 	first := f.backUp("written by the old release")
+	f.Eventually(backupTime, "a backup of the state", func(st *status.Status) (bool, string) {
+		isSavedState := func(b status.Backup) bool { return b.Deployment != "shop" && b.ProvedAt != nil }
+		return slices.ContainsFunc(st.Backups, isSavedState), fmt.Sprintf("%+v", st.Backups)
+	})
+	password := strings.TrimSpace(f.Named("n1").Jaco("bootstrap", "backup", "key", "nas"))
+	f.StopAll()
+	oldTarget := filepath.Join(t.TempDir(), "nas")
+	f.Check(os.CopyFS(oldTarget, os.DirFS(target)))
 
-	f.upgrade(f.Named(first.Node), present)
-	f.backUp("written in a mixed cluster")
-	for _, m := range f.Members() {
-		if m.Name() != first.Node {
-			f.upgrade(m, present)
-		}
-	}
+	f.startAll(present)
 	f.Eventually(settleTime, "the volume to get a lineage", func(st *status.Status) (bool, string) {
 		return len(st.Volumes) == 1 && st.Volumes[0].Live && st.Volumes[0].Written, fmt.Sprintf("%+v", st.Volumes)
 	})
@@ -62,6 +75,26 @@ volumes:
 	if got, err := os.ReadFile(f.dataFile()); string(got) != "written by the old release" {
 		t.Errorf("restored file = %q, %v; want \"written by the old release\"", got, err)
 	}
+
+	f.restoreState(oldTarget, password)
+}
+
+// restoreState deletes the cluster's data, and restores the state on n1 from a target directory.
+func (f *rolling) restoreState(target, password string) {
+	f.t.Helper()
+	n1 := f.Named("n1")
+	f.StopAll()
+	f.Check(n1.StopEdge(f.t.Context()))
+	f.Check(os.RemoveAll(n1.DataDir))
+	rig.Must[*rig.Proc](f.t)(n1.StartEdge(f.t.Context()))
+	f.Start(n1)
+	file := filepath.Join(f.t.TempDir(), "target.yaml")
+	f.Check(os.WriteFile(file, fmt.Appendf(nil, "path: %s\npassword: %q\n", target, password), 0o600))
+	n1.Jaco("bootstrap", "restore", "--target", file, "--yes")
+	f.Eventually(settleTime, "the restored cluster to accept the newest commit", func(st *status.Status) (bool, string) {
+		return st.Sync.Accepted == f.Head() && st.Cluster.Ready == 1, stage.Summary(st)
+	}, n1)
+	n1.Jaco("audit", "verify", "--anchor", f.Anchor)
 }
 
 // backUp writes a file into the volume, and waits for a verified backup that contains it.
@@ -70,8 +103,8 @@ func (f *rolling) backUp(content string) (backup status.Backup) {
 	f.Check(os.WriteFile(f.dataFile(), []byte(content), 0o600))
 	written := time.Now()
 	f.Eventually(backupTime, "a backup of the file "+content, func(st *status.Status) (bool, string) {
-		if len(st.Backups) == 1 {
-			backup = st.Backups[0]
+		if i := slices.IndexFunc(st.Backups, func(b status.Backup) bool { return b.Deployment == "shop" }); i >= 0 {
+			backup = st.Backups[i]
 		}
 		return backup.State == status.BackupOK && backup.ProvedAt != nil && backup.ProvedAt.After(written), fmt.Sprintf("%+v", st.Backups)
 	})

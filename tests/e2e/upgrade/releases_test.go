@@ -16,7 +16,7 @@ type release struct{ version, jacod, jaco string }
 var builtReleases = map[string]release{}
 
 // buildRelease builds a released commit, once for all tests. A build takes a minute or more of CPU
-// time, so with -short it skips the test unless the commit is the newest release.
+// time, so with -short it skips the test unless the commit is the previous release.
 func buildRelease(t *testing.T, commit string) release {
 	t.Helper()
 	skipOlderIfShort(t, commit)
@@ -29,10 +29,10 @@ func buildRelease(t *testing.T, commit string) release {
 	return builtReleases[commit]
 }
 
-// skipOlderIfShort skips the test with -short, unless the commit is the newest release.
+// skipOlderIfShort skips the test with -short, unless the commit is the previous release.
 func skipOlderIfShort(t *testing.T, commit string) {
 	t.Helper()
-	if commit != rig.NewestRelease {
+	if commit != rig.PreviousRelease {
 		stage.Full(t)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -24,25 +25,9 @@ type rolling struct {
 	balancer *balancer
 }
 
-// TestRolling upgrades five voters from the first release to the current code. After the upgrade, a
-// downgrade to a version with the same data format must work, and the first release must refuse to
-// start.
-func TestRolling(t *testing.T) {
-	first, present := buildRelease(t, rig.FirstRelease), presentRelease(t)
-	before := release{"v1.0.0", rig.Must[string](t)(rig.Bin("jacod-old")), rig.Must[string](t)(rig.Bin("jaco"))}
-	f := newRolling(t, first, 5)
-	f.checkNoDowntime("", func() {
-		f.upgradeWithDowngrade(first, present)
-		f.install(before, f.Members()...)
-		last := f.Named("n5")
-		f.refuses(last, first)
-		f.install(present, last)
-	})
-}
-
-// TestRollingFromNewestRelease upgrades three voters from the newest release to the current code.
-func TestRollingFromNewestRelease(t *testing.T) {
-	old, present := buildRelease(t, rig.NewestRelease), presentRelease(t)
+// TestRollingFromPreviousRelease upgrades three voters from the previous release to the current code.
+func TestRollingFromPreviousRelease(t *testing.T) {
+	old, present := buildRelease(t, rig.PreviousRelease), presentRelease(t)
 	f := newRolling(t, old, 3)
 	f.checkNoDowntime(fmt.Sprintf(nodeCheck, "5s"), func() {
 		follower := f.Follower()
@@ -99,12 +84,6 @@ func (f *rolling) upgradeWithDowngrade(old, present release) {
 // service manager would.
 func newRolling(t *testing.T, of release, nodes int) *rolling {
 	t.Helper()
-	return newRollingWithSpares(t, of, nodes, 0)
-}
-
-// newRollingWithSpares is like newRolling, but the last nodes, as many as spares, do not join.
-func newRollingWithSpares(t *testing.T, of release, nodes, spares int) *rolling {
-	t.Helper()
 	f := &rolling{t: t}
 	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Nodes: nodes, NoInit: true, Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
 		if err := link(node, of); err != nil {
@@ -117,18 +96,10 @@ func newRollingWithSpares(t *testing.T, of release, nodes, spares int) *rolling 
 		rig.Must[*rig.Proc](t)(m.StartEdge(t.Context()))
 	}
 	f.Init()
-	joined := f.Members()[:nodes-spares]
-	for _, m := range joined[1:] {
+	for _, m := range f.Members()[1:] {
 		f.Join(m)
 	}
-	f.Eventually(settleTime, "all nodes to be ready", func(st *status.Status) (bool, string) {
-		for _, m := range joined {
-			if !serves(st, m.Name(), of) {
-				return false, summary(st)
-			}
-		}
-		return true, ""
-	}, joined...)
+	f.waitUntilAllServe(of)
 	return f
 }
 
@@ -151,6 +122,27 @@ func (f *rolling) restart(m stage.Member, of release) error {
 	rig.Must[*rig.Proc](f.t)(m.StartEdge(f.t.Context()))
 	f.Check(m.Stop(f.t.Context()))
 	return m.Start(f.t.Context())
+}
+
+// startAll installs a release on all nodes, which must be stopped, and waits until they are ready.
+func (f *rolling) startAll(of release) {
+	f.t.Helper()
+	for _, m := range f.Members() {
+		f.Check(link(m.Node, of))
+		f.Check(m.StopEdge(f.t.Context()))
+		rig.Must[*rig.Proc](f.t)(m.StartEdge(f.t.Context()))
+	}
+	f.Start()
+	f.waitUntilAllServe(of)
+}
+
+// waitUntilAllServe waits until all nodes are ready, and run the given release.
+func (f *rolling) waitUntilAllServe(of release) {
+	f.t.Helper()
+	f.Eventually(settleTime, "all nodes to be ready with "+of.version, func(st *status.Status) (bool, string) {
+		isMissing := func(m stage.Member) bool { return !serves(st, m.Name(), of) }
+		return !slices.ContainsFunc(f.Members(), isMissing), summary(st)
+	})
 }
 
 // upgrade restarts m with a release, and waits until status reports the node as ready.
@@ -189,14 +181,4 @@ func (f *rolling) install(of release, members ...stage.Member) {
 func serves(st *status.Status, name string, of release) bool {
 	n := stage.Node(st, name)
 	return n != nil && n.State == cluster.NodeReady && n.Version == of.version && n.Firewall != nil && n.Firewall.Ready && n.Reason == ""
-}
-
-// refuses starts m with a release that can no longer read its data, and checks that jacod exits.
-func (f *rolling) refuses(m stage.Member, of release) {
-	f.t.Helper()
-	f.balancer.leave(f.t, m)
-	if err := f.restart(m, of); err != nil {
-		f.t.Log(err) // jacod may exit before it creates its socket
-	}
-	rig.Eventually(f.t, settleTime, of.version+" to refuse the data", func(context.Context) (bool, string) { return !m.Running(), "jacod is still running" }, m)
 }

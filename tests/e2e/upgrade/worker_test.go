@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -14,16 +13,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// TestReleasedWorker runs a service with a volume on a worker of each release since log format 14,
-// under an upgraded leader. The worker must follow an update and both kinds of rollback. The requested
+// TestWorkerOfPreviousRelease runs a service with a volume on a worker of the previous release, under an
+// upgraded leader. The worker must follow an update and both kinds of rollback. The requested
 // rollback must then last through the worker's upgrade.
-func TestReleasedWorker(t *testing.T) {
-	for _, commit := range []string{rig.FourthRelease, rig.FifthRelease, rig.SixthRelease, rig.SeventhRelease} {
-		t.Run(commit, func(t *testing.T) { checkReleasedWorker(t, buildRelease(t, commit), presentRelease(t)) })
-	}
-}
-
-func checkReleasedWorker(t *testing.T, old, present release) {
+func TestWorkerOfPreviousRelease(t *testing.T) {
+	old, present := buildRelease(t, rig.PreviousRelease), presentRelease(t)
 	f := newRolling(t, old, 2)
 	leader, worker := f.Named("n1"), f.Named("n2")
 	shop := func(environment string) map[string]string {
@@ -53,11 +47,7 @@ volumes:
 	f.Push()
 	f.waitForMessage(status.AxisHeld, content)
 	f.Deploy(shop("MESSAGE: wrong"))
-	if old.version == rig.SeventhRelease { // the first release that can hold a rollback
-		leader.Obey(f.Repo, stage.Deployment(leader.Status(), "shop").Rollback.Command)
-	} else {
-		f.rollBackAfterRefusedHold(leader)
-	}
+	leader.Obey(f.Repo, stage.Deployment(leader.Status(), "shop").Rollback.Command)
 	f.waitForMessage(status.AxisHeld, content)
 	leader.Converge()
 
@@ -72,21 +62,6 @@ volumes:
 	f.Deploy(shop("MESSAGE: fixed"))
 	f.waitForMessage(status.AxisSynced, "fixed")
 	worker.Jaco("audit", "verify", "--anchor", f.Anchor)
-}
-
-// rollBackAfterRefusedHold requests a hold while a node is not upgraded, and runs the command that the refusal prints.
-func (f *rolling) rollBackAfterRefusedHold(leader stage.Member) {
-	f.t.Helper()
-	release := stage.Deployment(leader.Status(), "shop").Rollback.Revision
-	leader.Obey(f.Repo, "git tag -s -m Hold rollback/shop/hold/1 "+release+" && git push origin rollback/shop/hold/1")
-	remedy := regexp.MustCompile(`cannot hold a rollback.* run: (.+)`)
-	var match []string
-	f.Eventually(rolloutTimeout, "the tag to be refused", func(st *status.Status) (bool, string) {
-		warnings := strings.Join(st.Cluster.Warnings, "\n")
-		match = remedy.FindStringSubmatch(warnings)
-		return match != nil, warnings
-	}, leader)
-	leader.Obey(f.Repo, match[1])
 }
 
 // waitForMessage waits until every node reports the sync state for shop, and serves the message.

@@ -119,34 +119,21 @@ func buildStatic(ctx context.Context, pkg, out, ldflags string) error {
 	return err
 }
 
-// FirstRelease is the commit of the first release. Every later version must be able to upgrade from
-// its binaries and data directories.
-const FirstRelease = "813dd17"
-
-// SecondRelease is the released commit with log format 8.
-const SecondRelease = "5095a4cb"
-
-// ThirdRelease is the released commit with log format 13.
-const ThirdRelease = "2cc158a1"
-
-// FourthRelease is the released commit with log format 14.
-const FourthRelease = "ca5545e7"
-
-// FifthRelease is the released commit with log format 15.
-const FifthRelease = "0cb93fdd"
-
-// SixthRelease is the released commit with log format 16.
-const SixthRelease = "68b16c94"
-
-// SeventhRelease is the released commit with log format 17.
-const SeventhRelease = "26f8cf41"
-
-// NewestRelease is the only release that the short form of suite upgrade builds.
-const NewestRelease = SeventhRelease
+// The commits of the releases that the suites build.
+const (
+	// FirstRelease is 0.1.0, with log format 1.
+	FirstRelease = "813dd17"
+	// SecondRelease is 0.2.0, which keeps the backups of all deployments in one repository.
+	SecondRelease = "5095a4cb"
+	// SkippedRelease is the newest release that the current code does not run beside.
+	SkippedRelease = "26f8cf41"
+	// PreviousRelease is the only release that the short form of suite upgrade builds.
+	PreviousRelease = "368c717f"
+)
 
 // BuildRelease builds jacod and jaco from a commit in this repository's history. It returns the
-// subdirectory of dir that contains the binaries. It uses the flags of BuildStatic, so the
-// dependencies come from the build cache, and only the release's own packages are compiled.
+// subdirectory of dir that contains the binaries. It uses the flags of BuildStatic, so
+// unchanged dependencies come from the build cache.
 func BuildRelease(ctx context.Context, commit, dir string) (string, error) {
 	root, err := ModuleRoot()
 	if err != nil {
