@@ -11,7 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // These limits keep an image from inflating the heartbeat.
@@ -60,7 +59,7 @@ func (in *input) updatesToCompare(prefetches map[images.Key]*prefetch) (updates 
 			continue
 		}
 		a := view.Deployments[r.Deployment]
-		if in.view.Deployments[r.Deployment].Rules < signing.RulesRelease7 || len(verified.DataMounts(a.Desired, next)) == 0 {
+		if len(verified.DataMounts(a.Desired, next)) == 0 {
 			continue
 		}
 		update := imageUpdate{

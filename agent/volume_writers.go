@@ -15,7 +15,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // writerRetryDelay is the delay before checking again whether another container still uses a
@@ -121,8 +120,11 @@ func bindsHostPath(a *action) bool {
 // conflictingPath returns a description of the host path at which a replica has a verified.WriteConflict with a container,
 // or "". The gate compares only the newest revisions, but the container may be from a revision that was rolled back.
 func (x *executor) conflictingPath(a *action, other *engine.Container) string {
+	if other.Labels[engine.LabelCluster] != x.cluster || other.Status.Ended() {
+		return ""
+	}
 	newest := a.view.Deployments[a.replica.Deployment]
-	if other.Labels[engine.LabelCluster] != x.cluster || other.Status.Ended() || newest == nil || newest.Rules < signing.RulesRelease6 {
+	if newest == nil || newest.MayBeSecondWriter() {
 		return ""
 	}
 	spec, revision := replicaSpec(a.view, other)

@@ -11,7 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/retry"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // checkDataGate returns an error if the verified.DataGate holds one of a replica's volumes. The scheduler has asked the
@@ -46,7 +45,8 @@ func checkDataGate(state Snapshot, s *Start, volumes []Volume, now time.Time) er
 // The gate knows such a volume only once this node has reported it.
 func (p *preparer) checkBacking(ctx context.Context, s *Start, v *Volume, record *cluster.Volume) error {
 	isSpecific := v.declared != nil && (v.Driver != "" || len(v.Options) > 0)
-	if !isSpecific || record != nil && record.Written || s.Accepted.Rules < signing.RulesRelease6 {
+	isUsed := record != nil && record.Written
+	if !isSpecific || isUsed || s.Accepted.MayIgnoreBacking() {
 		return nil
 	}
 	all, err := engine.Call(ctx, p.cfg.CallTimeout, p.Engine.ListVolumes)
