@@ -374,7 +374,7 @@ func TestDueBackups(t *testing.T) {
 		{"live copy on another node", "10:00:00", nil, []cluster.Volume{held, elsewhere}, cluster.Backup{}, false, time.Time{}},
 		{"missing volume", "10:00:00", nil, nil, cluster.Backup{}, false, time.Time{}},
 	} {
-		due, wake := backup.Due(backup.Input{Format: cluster.FormatNewest, Node: "node-1", Now: at(test.now), View: backedUp(test.change), Volumes: test.volumes, Last: func(cluster.DataName) cluster.Backup { return test.last }})
+		due, wake := backup.Due(backup.Input{Node: "node-1", Now: at(test.now), View: backedUp(test.change), Volumes: test.volumes, Last: func(cluster.DataName) cluster.Backup { return test.last }})
 		if (len(due) == 1) != test.due || !wake.Equal(test.wake) {
 			t.Errorf("%s: %d due, wake at %s; want %t, %s", test.name, len(due), wake, test.due, test.wake)
 		}

@@ -20,7 +20,7 @@ func dailyPlan() *desired.VolumeBackup {
 func scheduleInput() Input {
 	shop := &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{Name: "data"}}}
 	return Input{
-		Node: "n1", Now: scheduleStart, Format: cluster.FormatNewest, Last: func(cluster.DataName) cluster.Backup { return cluster.Backup{} },
+		Node: "n1", Now: scheduleStart, Last: func(cluster.DataName) cluster.Backup { return cluster.Backup{} },
 		View: &verified.View{
 			Cluster:     desired.Cluster{Backup: &desired.Backup{Targets: []desired.BackupTarget{{Name: "main"}}, Cluster: dailyPlan()}},
 			Deployments: map[string]*verified.Accepted{"shop": {Desired: shop}},

@@ -263,7 +263,7 @@ func TestRoutesFollowHold(t *testing.T) {
 	held := revision(2, "app", "db-2")
 	held.Previous = revision(1, "web", "spec-db")
 	v, s := &verified.View{Claim: 2, Deployments: map[string]*verified.Accepted{"shop": held}}, r.State.Read()
-	if v.BackupHolds(verified.HoldState{Format: cluster.FormatNewest, Services: s.Services(), Volumes: s.Volumes()})["shop"] == nil {
+	if v.BackupHolds(verified.HoldState{Services: s.Services(), Volumes: s.Volumes()})["shop"] == nil {
 		t.Fatal("no hold")
 	}
 	e, _ := Build(s, v, "node-1", nil, nil)

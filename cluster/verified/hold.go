@@ -58,7 +58,6 @@ func (a *Accepted) returnsToFailure(s cluster.DeploymentStatus) bool {
 
 // HoldState is the part of the shared state that decides whether a revision is held, by the DataGate or for a backup.
 type HoldState struct {
-	Format    uint32
 	Era       cluster.Era
 	Now       time.Time
 	Nodes     []cluster.Node
@@ -73,7 +72,6 @@ type HoldState struct {
 // NewHoldState returns the HoldState of a snapshot.
 func NewHoldState(s *cluster.Snapshot, now time.Time) HoldState {
 	return HoldState{
-		Format:    s.Format(),
 		Era:       s.Era(),
 		Now:       now,
 		Nodes:     s.Nodes(),
