@@ -106,7 +106,7 @@ func TestBeforeUpdateIgnoresStatelessChanges(t *testing.T) {
 }
 
 func TestBeforeUpdateIgnoresNewPassword(t *testing.T) {
-	for rules, want := range map[signing.Rules]string{signing.RulesRelease6: "v1-db", newestRules: "v2-db"} {
+	for rules, want := range map[signing.Rules]string{signing.RulesRelease6: "v1-db", signing.RulesNewest: "v2-db"} {
 		m := newHoldSim(t)
 		database := func(password string) desired.Container {
 			c := svc("db", "v1", 1, volume("data")).Container

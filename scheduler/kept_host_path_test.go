@@ -32,10 +32,10 @@ func TestRollbackKeepsDatabaseOnHostPath(t *testing.T) {
 		rules signing.Rules
 		want  string
 	}{
-		"new image":       {pathDB("v2"), newestRules, "v1-web:1 v2-db:1"},
-		"still monitored": {pathDB("v2", monitoredForLong), newestRules, "v1-web:1 v2-db:1"},
-		"renamed":         {svc("pg", "v2", 1, writes("/srv/db"), stopFirst), newestRules, "v1-web:1 v2-pg:1"},
-		"same image":      {pathDB("v2", sameImage), newestRules, "v1-db:1 v1-web:1"},
+		"new image":       {pathDB("v2"), signing.RulesNewest, "v1-web:1 v2-db:1"},
+		"still monitored": {pathDB("v2", monitoredForLong), signing.RulesNewest, "v1-web:1 v2-db:1"},
+		"renamed":         {svc("pg", "v2", 1, writes("/srv/db"), stopFirst), signing.RulesNewest, "v1-web:1 v2-pg:1"},
+		"same image":      {pathDB("v2", sameImage), signing.RulesNewest, "v1-db:1 v1-web:1"},
 		"earlier rules":   {pathDB("v2"), signing.RulesRelease6, "v1-db:1 v1-web:1"},
 	} {
 		t.Run(name, func(t *testing.T) {

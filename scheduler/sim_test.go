@@ -26,8 +26,6 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 const gib = 1 << 30
 
-var newestRules = cluster.RulesOf(cluster.FormatNewest)
-
 var epoch = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // failer is implemented by both testing.T and rapid.T.
@@ -96,7 +94,7 @@ func newSim(t failer, nodes ...string) *sim {
 		fate: map[string]fate{}, containers: map[string]string{}, addresses: map[string]cluster.NetworkAddresses{},
 		serials: map[string]uint64{}, volumes: newSimVolumes(), mesh: simMesh{pool: cluster.DefaultPool(), nodes: map[string]*cluster.MeshNode{}},
 		view: &verified.View{
-			Rules:       newestRules,
+			Rules:       signing.RulesNewest,
 			Deployments: map[string]*verified.Accepted{},
 			Cluster:     desired.Cluster{Nodes: map[string]desired.NodeSettings{}, NoRebalance: true},
 		},

@@ -52,7 +52,7 @@ func TestEndsRollback(t *testing.T) {
 	} {
 		for _, common := range []string{"", "other.env images.env "} { // the worker then has the tags in its environment
 			w := Withdrawal{Target: editedShop(t, common), Withdrawn: editedShop(t, common+c.withdrawn)}
-			if ends := w.endsWith(&Accepted{Desired: editedShop(t, common+c.next), Rules: newestRules}); ends != c.ends {
+			if ends := w.endsWith(&Accepted{Desired: editedShop(t, common+c.next), Rules: signing.RulesNewest}); ends != c.ends {
 				t.Errorf("%s, with the edits %q: endsWith = %t", c.name, common, ends)
 			}
 		}
@@ -69,10 +69,10 @@ func TestWithdrawnDigestUnderAnotherTag(t *testing.T) {
 		rules                 signing.Rules
 		ends                  bool
 	}{
-		{"the withdrawn digest", "bad@2", "again@2", newestRules, false},
+		{"the withdrawn digest", "bad@2", "again@2", signing.RulesNewest, false},
 		{"the withdrawn digest under old rules", "bad@2", "again@2", signing.RulesRelease6, true},
-		{"another digest under the withdrawn tag", "bad@2", "bad@3", newestRules, true},
-		{"a revert of a change of only the tag", "bad@1", "good@1", newestRules, true},
+		{"another digest under the withdrawn tag", "bad@2", "bad@3", signing.RulesNewest, true},
+		{"a revert of a change of only the tag", "bad@1", "good@1", signing.RulesNewest, true},
 	} {
 		w := Withdrawal{Target: shop("good@1"), Withdrawn: shop(c.withdrawn)}
 		if ends := w.endsWith(&Accepted{Desired: shop(c.next), Rules: c.rules}); ends != c.ends {

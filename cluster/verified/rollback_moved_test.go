@@ -17,7 +17,7 @@ func TestNoRollbackThatNeedsTheOldNode(t *testing.T) {
 		db := desired.Service{Name: "db", Replicas: 1, SpecHash: string('0' + number)}
 		db.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
 		edit(&db)
-		return &Accepted{Name: "shop", Revision: signing.Hash{number}, Rules: newestRules, RequestedAt: time.Unix(int64(number), 0), Desired: &desired.Deployment{
+		return &Accepted{Name: "shop", Revision: signing.Hash{number}, Rules: signing.RulesNewest, RequestedAt: time.Unix(int64(number), 0), Desired: &desired.Deployment{
 			Name: "shop", Services: []desired.Service{db}, Volumes: []desired.Volume{{Name: "data"}},
 		}}
 	}

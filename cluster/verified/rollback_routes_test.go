@@ -32,7 +32,7 @@ func TestRollbackDoesNotTakeRoutesBack(t *testing.T) {
 	} {
 		revision := func(id byte, routes ...desired.Route) *Accepted {
 			return &Accepted{
-				Revision: signing.Hash{id}, Rules: newestRules, Environment: "staging", Allowed: test.allowed,
+				Revision: signing.Hash{id}, Rules: signing.RulesNewest, Environment: "staging", Allowed: test.allowed,
 				Desired: &desired.Deployment{Routes: routes},
 			}
 		}

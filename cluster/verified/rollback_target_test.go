@@ -35,7 +35,7 @@ func shopRevision(n byte, previous *Accepted, change func(d *desired.Deployment)
 		s := &d.Services[i]
 		s.SpecHash, s.Container.Image = fmt.Sprint(s.Name, n), fmt.Sprint(s.Name, ":", n)
 	}
-	return &Accepted{Name: "shop", Revision: signing.Hash{n}, Rules: newestRules, Desired: d, Previous: previous}
+	return &Accepted{Name: "shop", Revision: signing.Hash{n}, Rules: signing.RulesNewest, Desired: d, Previous: previous}
 }
 
 // heldShop returns a view in which revision 2 is held and db is kept at it.

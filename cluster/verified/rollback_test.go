@@ -8,13 +8,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-var newestRules = cluster.RulesOf(cluster.FormatNewest)
-
 // TestInForce checks that a rolled-back revision is replaced by the converged revision, and that
 // nothing else in the view changes.
 func TestInForce(t *testing.T) {
 	revision := func(n byte, before *Accepted) *Accepted {
-		return &Accepted{Name: "shop", Revision: signing.Hash{n}, Rules: newestRules, Desired: &desired.Deployment{Name: "shop"}, Previous: before}
+		return &Accepted{Name: "shop", Revision: signing.Hash{n}, Rules: signing.RulesNewest, Desired: &desired.Deployment{Name: "shop"}, Previous: before}
 	}
 	view := func(a *Accepted) *View {
 		return &View{Deployments: map[string]*Accepted{"shop": a, "blog": {Name: "blog"}}}

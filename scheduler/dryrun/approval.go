@@ -17,7 +17,7 @@ import (
 
 // verifyOptions returns the approval rules of the cluster. An offline plan uses the newest rules.
 func (p *planner) verifyOptions() signing.Options {
-	rules := cluster.RulesOf(cluster.FormatNewest)
+	rules := signing.RulesNewest
 	if p.view() != nil {
 		rules = p.State.View.Rules
 	}

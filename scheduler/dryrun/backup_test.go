@@ -18,10 +18,10 @@ func TestBeforeUpdate(t *testing.T) {
 		db := desired.Service{Name: "db", Mode: desired.Replicated, Replicas: 1, SpecHash: string('0' + n), Restart: desired.Restart{Condition: desired.RestartAny}}
 		db.Container.Isolation.Network = desired.NoNetwork
 		db.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
-		a := &verified.Accepted{Name: "shop", Rules: newestRules, Revision: signing.Hash{n}, Claim: uint64(n), Previous: previous, Desired: &desired.Deployment{
+		a := &verified.Accepted{Name: "shop", Rules: signing.RulesNewest, Revision: signing.Hash{n}, Claim: uint64(n), Previous: previous, Desired: &desired.Deployment{
 			Name: "shop", Services: []desired.Service{db}, Volumes: []desired.Volume{{Name: "data", Backup: &desired.VolumeBackup{BeforeUpdate: true}}},
 		}}
-		return &verified.View{Rules: newestRules, Claim: a.Claim, Deployments: map[string]*verified.Accepted{"shop": a}}, a
+		return &verified.View{Rules: signing.RulesNewest, Claim: a.Claim, Deployments: map[string]*verified.Accepted{"shop": a}}, a
 	}
 	first, running := revision(1, nil)
 	second, _ := revision(2, running)

@@ -217,7 +217,7 @@ func (e *explorer) start(db app) branch {
 	}
 	settings, _ := desired.ParseCluster([]byte(backupTargets))
 	b := branch{sim: *newSimulation(in), view: &verified.View{Cluster: *settings, Environments: []string{"prod", "staging"}}, nextRow: 1}
-	b.view.Rules = newestRules
+	b.view.Rules = signing.RulesNewest
 	for i := range b.layout {
 		b.layout[i].absent = true
 	}

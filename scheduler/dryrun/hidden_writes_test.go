@@ -39,7 +39,7 @@ func newHistory(t *testing.T, file string) *history {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
 	}
-	h := &history{t: t, view: &verified.View{Deployments: map[string]*verified.Accepted{}, Rules: newestRules}, world: newSimulation(in)}
+	h := &history{t: t, view: &verified.View{Deployments: map[string]*verified.Accepted{}, Rules: signing.RulesNewest}, world: newSimulation(in)}
 	h.apply(file)
 	return h
 }

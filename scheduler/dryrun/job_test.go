@@ -19,7 +19,7 @@ func TestJobs(t *testing.T) {
 		change(&s)
 		return s
 	}
-	a := &verified.Accepted{Name: "shop", Rules: newestRules, Revision: signing.Hash{1}, Claim: 1, Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{
+	a := &verified.Accepted{Name: "shop", Rules: signing.RulesNewest, Revision: signing.Hash{1}, Claim: 1, Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{
 		service("backup", func(s *desired.Service) {
 			s.Job, s.Restart.Condition, s.Schedules = true, desired.RestartNone, []desired.Schedule{{Cron: "* * * * *", Timezone: "UTC"}}
 		}),
@@ -28,7 +28,7 @@ func TestJobs(t *testing.T) {
 			s.DependsOn = []desired.Dependency{{Service: "migrate", Condition: desired.Completed, Required: true}}
 		}),
 	}}}
-	view := &verified.View{Rules: newestRules, Claim: 1, Deployments: map[string]*verified.Accepted{"shop": a}}
+	view := &verified.View{Rules: signing.RulesNewest, Claim: 1, Deployments: map[string]*verified.Accepted{"shop": a}}
 	w := newSimulation(scheduler.Input{
 		ClusterID: "0123456789abcdef", Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), View: view, Format: cluster.FormatNewest,
 		Nodes: []cluster.Node{{Name: "n1", State: cluster.NodeReady}}, Inventories: []cluster.Inventory{{Node: "n1"}},

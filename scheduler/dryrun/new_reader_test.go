@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -29,7 +30,7 @@ secrets: {db: {file: db.sops.env}}
 		}
 		if format != cluster.FormatNewest {
 			f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
-			f.verifyUntil("the new rules", func(v *verified.View) bool { return v.Rules == cluster.RulesOf(cluster.FormatNewest) })
+			f.verifyUntil("the new rules", func(v *verified.View) bool { return v.Rules == signing.RulesNewest })
 		}
 
 		f.write(file, secret+"sops_age__list_9__map_enc=key\nsops_age__list_9__map_recipient=age1new\n")

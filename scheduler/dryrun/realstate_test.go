@@ -38,8 +38,6 @@ type realCluster struct {
 	attempts, stops int
 }
 
-var newestRules = cluster.RulesOf(cluster.FormatNewest)
-
 const backupTargets = "backup: {targets: {main: {path: /backups}}}\n"
 
 func newRealCluster(t *testing.T, file string) *realCluster {
@@ -51,7 +49,7 @@ func newRealCluster(t *testing.T, file string) *realCluster {
 	}
 	c := &realCluster{
 		t: t, state: state, now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC),
-		view: &verified.View{Rules: newestRules, Deployments: map[string]*verified.Accepted{}, Cluster: *settings},
+		view: &verified.View{Rules: signing.RulesNewest, Deployments: map[string]*verified.Accepted{}, Cluster: *settings},
 	}
 	c.apply(&cluster.InitCluster{
 		Meta: cluster.Meta{ID: "0123456789abcdef", Name: "jaco", CA: []byte("ca"), Anchor: [20]byte{1}, Repo: cluster.Repo{URL: "/srv/fleet.git", Branch: "main"}},

@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 const (
@@ -256,7 +257,7 @@ func TestPlanSuggestsOnlyPlausibleVolumes(t *testing.T) {
 	}
 	c.apply(&cluster.ApplyPlan{Volumes: left})
 	store := strings.Replace(database(1, "x-jaco-from: old/data, x-jaco-restore: latest"), "db:1", "db:2", 1)
-	c.view.Deployments["store"] = &verified.Accepted{Name: "store", Rules: newestRules, Revision: [20]byte{0xaa}, Desired: mustCompile(t, "store", store)}
+	c.view.Deployments["store"] = &verified.Accepted{Name: "store", Rules: signing.RulesNewest, Revision: [20]byte{0xaa}, Desired: mustCompile(t, "store", store)}
 	c.settle()
 	warnings := strings.Join(c.push(database(1, "")).Warnings, "\n")
 	if got := advisedLine.FindAllString(warnings, -1); !slices.Equal(got, []string{"`x-jaco-from: b/data.latest`"}) {

@@ -72,7 +72,7 @@ func TestPlanDuringRollbackWithHold(t *testing.T) {
 	}
 	h.tree = shopTree(t, web(3))
 	h.view.Deployments["shop"] = &verified.Accepted{
-		Name: "shop", Revision: signing.Hash{0xff}, Rules: newestRules, Desired: byBot, Previous: h.view.Deployments["shop"],
+		Name: "shop", Revision: signing.Hash{0xff}, Rules: signing.RulesNewest, Desired: byBot, Previous: h.view.Deployments["shop"],
 	}
 	p = h.push(web(3) + "# a comment\n")
 	if len(p.Replicas) > 0 || !strings.Contains(strings.Join(p.Warnings, "\n"), "shop stays rolled back") {
@@ -94,7 +94,7 @@ func TestPlanAfterRevisionThatWaitsForBackup(t *testing.T) {
 	}
 	h.tree = shopTree(t, file)
 	h.view.Deployments["shop"] = &verified.Accepted{
-		Name: "shop", Revision: signing.Hash{0xff}, Rules: newestRules, Desired: waiting, Previous: h.view.Deployments["shop"],
+		Name: "shop", Revision: signing.Hash{0xff}, Rules: signing.RulesNewest, Desired: waiting, Previous: h.view.Deployments["shop"],
 	}
 
 	p := h.push(update(""))

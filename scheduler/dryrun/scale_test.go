@@ -15,7 +15,7 @@ import (
 // BenchmarkPlan plans one changed image in a cluster of 200 deployments with
 // three services of three replicas, on ten nodes.
 func BenchmarkPlan(b *testing.B) {
-	view := &verified.View{Rules: newestRules, Claim: 1, Deployments: map[string]*verified.Accepted{}}
+	view := &verified.View{Rules: signing.RulesNewest, Claim: 1, Deployments: map[string]*verified.Accepted{}}
 	deployment := func(name, tag string) *desired.Deployment {
 		d := &desired.Deployment{Name: name}
 		for _, service := range []string{"api", "web", "worker"} {
@@ -31,7 +31,7 @@ func BenchmarkPlan(b *testing.B) {
 	}
 	for i := range 200 {
 		name := fmt.Sprintf("d%03d", i)
-		view.Deployments[name] = &verified.Accepted{Name: name, Rules: newestRules, Revision: signing.Hash{1}, Claim: 1, Desired: deployment(name, "1")}
+		view.Deployments[name] = &verified.Accepted{Name: name, Rules: signing.RulesNewest, Revision: signing.Hash{1}, Claim: 1, Desired: deployment(name, "1")}
 	}
 	in := scheduler.Input{ClusterID: "0123456789abcdef", Now: time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC), View: view}
 	in.Format = cluster.FormatNewest

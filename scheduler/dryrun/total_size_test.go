@@ -29,7 +29,7 @@ func TestPlanWarnsAboutFleetSize(t *testing.T) {
 	p := &planner{
 		old: map[string]*desired.Deployment{"big": sized(200), "shop": sized(1)}, next: map[string]*desired.Deployment{"shop": sized(5)},
 	}
-	got := limitWarnings(&signing.Trust{}, desired.Cluster{}, p.deploymentsAfter(), p.next, p.verifyOptions().Rules)
+	got := limitWarnings(&signing.Trust{}, desired.Cluster{}, p.deploymentsAfter(), p.next)
 	const want = "the fleet is at 80% of the limit on the size of all deployments: 205 MiB of 256 MiB"
 	if len(got) != 1 || !strings.HasPrefix(got[0], want) {
 		t.Errorf("warnings = %q, want %q", got, want)

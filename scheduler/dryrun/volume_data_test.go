@@ -26,7 +26,7 @@ func database(replicas int, options string) string {
 // unnamed volume of shop.
 func settled(t *testing.T, before *Tree) func(*Input) {
 	return func(in *Input) {
-		view := &verified.View{Rules: newestRules, Claim: 1, Deployments: map[string]*verified.Accepted{}}
+		view := &verified.View{Rules: signing.RulesNewest, Claim: 1, Deployments: map[string]*verified.Accepted{}}
 		for name, unit := range in.Units {
 			if name == signing.ClusterUnit {
 				continue
@@ -35,7 +35,7 @@ func settled(t *testing.T, before *Tree) func(*Input) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			view.Deployments[name] = &verified.Accepted{Name: name, Rules: newestRules, Revision: before.Root, Claim: 1, Desired: d}
+			view.Deployments[name] = &verified.Accepted{Name: name, Rules: signing.RulesNewest, Revision: before.Root, Claim: 1, Desired: d}
 		}
 		in.State = &scheduler.Input{ClusterID: "0123456789abcdef", Now: in.Now, View: view, Format: cluster.FormatNewest}
 		for _, name := range []string{"node-1", "node-2", "node-3"} {

@@ -24,7 +24,7 @@ func TestPlanNamesForgesThatMaySquash(t *testing.T) {
 
 func TestWarningOfEarlierChange(t *testing.T) {
 	waits := signing.Hash{1}
-	view := &verified.View{Rules: newestRules, Pending: []signing.Pending{{Unit: "shop", Paths: []string{"deployments/shop/.env"}, Reason: "signed by erin"}}}
+	view := &verified.View{Rules: signing.RulesNewest, Pending: []signing.Pending{{Unit: "shop", Paths: []string{"deployments/shop/.env"}, Reason: "signed by erin"}}}
 	for tree, want := range map[signing.Hash]bool{waits: false, {2}: true} {
 		warnings := earlierChangeWarnings(signing.UnitReview{Unit: "shop", Scope: "shop", Tree: tree}, waitingChange(view, "shop"), waits)
 		if got := strings.Join(warnings, "\n"); strings.Contains(got, "does not approve it: signed by erin") != want {

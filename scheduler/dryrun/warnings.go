@@ -70,7 +70,7 @@ func cancelledEdits(source signing.Source, accepted *verified.Accepted, approved
 
 // limitWarnings names the limits that the repository would almost reach with all its deployments. It omits the
 // limits of unchanged deployments, which may belong to other teams.
-func limitWarnings(trust *signing.Trust, settings desired.Cluster, all, changed map[string]*desired.Deployment, rules signing.Rules) []string {
+func limitWarnings(trust *signing.Trust, settings desired.Cluster, all, changed map[string]*desired.Deployment) []string {
 	warnings := slices.Concat(trust.NearLimits(), settings.NearLimits)
 	for _, d := range changed {
 		warnings = append(warnings, d.NearLimits...)
@@ -79,7 +79,7 @@ func limitWarnings(trust *signing.Trust, settings desired.Cluster, all, changed 
 	for _, d := range all {
 		total = total.Add(d.Size)
 	}
-	return append(warnings, total.NearLimits(verified.MaxFleetSize(rules))...).Messages()
+	return append(warnings, total.NearLimits(verified.MaxFleetSize())...).Messages()
 }
 
 // backupsBeforeUpdate warns of the before_update backups that the rollout of the given view will

@@ -65,7 +65,7 @@ func newSoak(t *testing.T, services ...desired.Service) *soak {
 	view := &verified.View{Claim: 1, Cluster: desired.Cluster{NoRebalance: true}, Deployments: map[string]*verified.Accepted{
 		"shop": {Name: "shop", Revision: signing.Hash{1}, Claim: 1, Desired: &desired.Deployment{Name: "shop", Services: services}},
 	}}
-	view.Rules = cluster.RulesOf(cluster.FormatNewest)
+	view.Rules = signing.RulesNewest
 	view.Deployments["shop"].Rules = view.Rules
 	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	s := &soak{t: t, state: state, view: view, now: soakStart}

@@ -83,7 +83,7 @@ func (r *clusterReviewer) staysRolledBack(ctx context.Context, d *status.Deploym
 	}
 	earlier := verified.SignatureTimes{Settings: d.SettingsSignedAt}
 	next.Signed = verified.NewSignatureTimes(newest.Desired, next.Desired, earlier,
-		verified.SignedByPerson(r.branch.Now()), rules)
+		verified.SignedByPerson(r.branch.Now()))
 	return next.RollbackVerdict(recorded) != verified.RollbackEnds, nil
 }
 
