@@ -335,7 +335,7 @@ func inputOf(snap *cluster.Snapshot, w *workspace, view *verified.View, now time
 	in := Input{
 		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.correct(w.replicas, now),
 		Services: w.records, Deployments: w.statuses, Mesh: snap.MeshNodes(), Slices: snap.Slices(),
-		Volumes: snap.Volumes(), Inventories: snap.Inventories(), Format: snap.Format(), Requests: snap.TagRequests(), Backups: snap.Backups(),
+		Volumes: snap.Volumes(), Inventories: snap.Inventories(), Requests: snap.TagRequests(), Backups: snap.Backups(),
 		BackupResults: snap.BackupResults(), HostPaths: snap.HostPaths(),
 	}
 	if meta := snap.Meta(); meta != nil {

@@ -67,7 +67,7 @@ func (in *Input) Witness(view *verified.View) *verified.Witness {
 	era := in.Era
 	era.ID = in.ClusterID
 	return &verified.Witness{View: view, Records: in.Backups, Volumes: in.Volumes, IsMember: isMember, Cluster: era,
-		Format: in.Format, Now: in.Now, DryRun: in.DryRun}
+		Now: in.Now, DryRun: in.DryRun}
 }
 
 // switchWait returns why a slot must not switch to other data yet, or "". The parameter d is the slot's

@@ -22,8 +22,8 @@ func TestAdviceOffersCopyFromBeforeRestore(t *testing.T) {
 		v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}, Restore: &desired.VolumeRestore{At: at(2)}}
 		v.Engine = v.Restore.EngineAfter("jaco_shop_data")
 		w := &Witness{
-			View:   &View{Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}}},
-			Format: cluster.FormatNewest, Cluster: cluster.Era{ID: "self", Since: at(0)}, Now: at(5), IsMember: func(string) bool { return true },
+			View:    &View{Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}}},
+			Cluster: cluster.Era{ID: "self", Since: at(0)}, Now: at(5), IsMember: func(string) bool { return true },
 			Records: []cluster.Backup{{Deployment: "shop", Volume: "data", Listing: cluster.BackupListing{At: at(4)}, Entries: []cluster.BackupEntry{
 				{At: at(2), Branch: 1, Verification: restored}, {At: at(1), Branch: 1, Verification: cluster.VerifiedReadBack},
 			}}},

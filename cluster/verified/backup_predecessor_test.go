@@ -37,7 +37,7 @@ func TestRebuiltClusterWithEnvironments(t *testing.T) {
 			View: &View{
 				Environments: strings.Fields(test.runs), DeclaredEnvironments: []string{"staging", "prod"}, Deployments: map[string]*Accepted{d.Name: {Desired: d}},
 			},
-			Format: cluster.FormatNewest, Cluster: cluster.Era{ID: "self", Since: created}, Now: created.Add(2 * time.Hour),
+			Cluster: cluster.Era{ID: "self", Since: created}, Now: created.Add(2 * time.Hour),
 			Records: []cluster.Backup{{Deployment: d.Name, Volume: "data", Entries: test.entries, Listing: cluster.BackupListing{At: created.Add(time.Hour)}}},
 		}
 		why, advice := w.Objection(d.Name, &d.Volumes[0]), w.RestoreAdvice(d.Name, "data")

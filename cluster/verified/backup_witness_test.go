@@ -59,7 +59,7 @@ func TestWitnessObjects(t *testing.T) {
 			View: &View{Environments: test.environments, Deployments: map[string]*Accepted{
 				"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}, RequestedAt: test.asked},
 			}},
-			Records: []cluster.Backup{report.Update(cluster.Backup{})}, Cluster: cluster.Era{ID: "self", Since: recovery, Recovered: true}, Format: cluster.FormatNewest, Now: ago(-2),
+			Records: []cluster.Backup{report.Update(cluster.Backup{})}, Cluster: cluster.Era{ID: "self", Since: recovery, Recovered: true}, Now: ago(-2),
 		}
 		if got := w.Objection("shop", &v); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("%s: objection %q, want %q", name, got, test.want)
@@ -72,7 +72,7 @@ func TestRestoreDoesNotReplaceOwnDataWithAnotherClusters(t *testing.T) {
 		{Name: "data", Engine: "jaco_market_data.latest", Backup: &desired.VolumeBackup{}, Restore: &desired.VolumeRestore{}},
 	}}
 	w := &Witness{
-		View: &View{Deployments: map[string]*Accepted{"market": {Desired: d}}}, Format: cluster.FormatNewest, Cluster: cluster.Era{ID: "self", Since: clustertest.Start}, Now: clustertest.Start.Add(time.Hour),
+		View: &View{Deployments: map[string]*Accepted{"market": {Desired: d}}}, Cluster: cluster.Era{ID: "self", Since: clustertest.Start}, Now: clustertest.Start.Add(time.Hour),
 		Records: []cluster.Backup{{Deployment: "market", Volume: "data", Entries: []cluster.BackupEntry{{At: clustertest.Start.Add(time.Minute), Cluster: "other"}}}},
 	}
 	v := &d.Volumes[0]
@@ -93,7 +93,7 @@ func TestAdviceSkipsBackupsOfAnAbandonedCopy(t *testing.T) {
 	at := func(hour int) time.Time { return clustertest.Start.Add(time.Duration(hour) * time.Hour) }
 	d := &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{Name: "data", Backup: &desired.VolumeBackup{}}}}
 	w := &Witness{
-		View: &View{Deployments: map[string]*Accepted{"shop": {Desired: d}}}, Format: cluster.FormatNewest, Cluster: cluster.Era{ID: "self", Since: clustertest.Start}, Now: at(5),
+		View: &View{Deployments: map[string]*Accepted{"shop": {Desired: d}}}, Cluster: cluster.Era{ID: "self", Since: clustertest.Start}, Now: at(5),
 		Records: []cluster.Backup{{Deployment: "shop", Volume: "data", Listing: cluster.BackupListing{At: at(4)}, Entries: []cluster.BackupEntry{{At: at(2), Branch: 2}, {At: at(1), Branch: 1}}}},
 		Volumes: []cluster.Volume{
 			{Node: "n1", DockerName: "jaco_shop_data", State: cluster.VolumeMissing, CreateIndex: 1, UsedAt: at(3), Lineage: cluster.Lineage{Branch: 3}},
@@ -110,7 +110,7 @@ func TestAdviceSkipsBackupsOfAReplacedCopy(t *testing.T) {
 	at := func(hour int) time.Time { return clustertest.Start.Add(time.Duration(hour) * time.Hour) }
 	d := &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{Name: "data", Engine: restored, Restore: &desired.VolumeRestore{}, Backup: &desired.VolumeBackup{}}}}
 	w := &Witness{
-		View: &View{Deployments: map[string]*Accepted{"shop": {Desired: d}}}, Format: cluster.FormatNewest, Cluster: cluster.Era{ID: "self", Since: clustertest.Start}, Now: at(5),
+		View: &View{Deployments: map[string]*Accepted{"shop": {Desired: d}}}, Cluster: cluster.Era{ID: "self", Since: clustertest.Start}, Now: at(5),
 		Records: []cluster.Backup{{Deployment: "shop", Volume: "data", Listing: cluster.BackupListing{At: at(4)}, Entries: []cluster.BackupEntry{{At: at(2), DockerName: "jaco_shop_data"}, {At: at(1), DockerName: restored}}}},
 	}
 	if got := w.RestoreAdvice("shop", "data").Backup.At; !got.Equal(at(1)) {
@@ -174,7 +174,7 @@ func TestVolumeRenamedBeforeRecovery(t *testing.T) {
 		if from == "shop/data" {
 			v.Engine = "jaco_shop_data"
 		}
-		w := Witness{Cluster: cluster.Era{Since: recovery, Recovered: true}, Format: cluster.FormatNewest, View: &View{
+		w := Witness{Cluster: cluster.Era{Since: recovery, Recovered: true}, View: &View{
 			Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}},
 			Skipped:     []SkippedVolume{{Deployment: "shop", Volume: "files", DockerName: "jaco_shop_data"}},
 		}}
@@ -189,7 +189,7 @@ func TestVolumeRenamedBeforeRecovery(t *testing.T) {
 
 func TestRenameOfVolumeThatExistsOnlyInBackups(t *testing.T) {
 	v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}}
-	w := Witness{Format: cluster.FormatNewest, View: &View{
+	w := Witness{View: &View{
 		Deployments: map[string]*Accepted{"store": {Desired: &desired.Deployment{Name: "store", Volumes: []desired.Volume{v}}}},
 		LeftVolumes: []LeftVolume{{Deployment: "store", Volume: "data", From: "shop", DockerName: "jaco_shop_data"}},
 	}}
@@ -277,7 +277,7 @@ func TestNoAdviceFromListingOfEarlierCommit(t *testing.T) {
 		w := Witness{
 			View:    &View{Claim: 5, Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}}},
 			Records: []cluster.Backup{report.Update(cluster.Backup{})}, Cluster: cluster.Era{ID: "self", Since: recovery, Recovered: true},
-			Format: cluster.FormatNewest, Now: recovery.Add(time.Hour), DryRun: test.dryRun,
+			Now: recovery.Add(time.Hour), DryRun: test.dryRun,
 		}
 		if advice := w.RestoreAdvice("shop", "data"); advice.Unknown != test.unknown || (advice.Restore == "") != test.unknown {
 			t.Errorf("%+v: advice %+v", test, advice)

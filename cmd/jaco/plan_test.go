@@ -55,7 +55,7 @@ func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 		{Name: "node-1", State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30},
 		{Name: "node-2", State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30},
 	}}
-	in.State.Format, in.State.Inventories = cluster.FormatNewest, []cluster.Inventory{{Node: "node-1"}, {Node: "node-2"}}
+	in.State.Inventories = []cluster.Inventory{{Node: "node-1"}, {Node: "node-2"}}
 	for i, node := range in.State.Inventories {
 		in.State.Volumes = append(in.State.Volumes, cluster.Volume{
 			Node: node.Node, DockerName: "jaco_web_data", Deployment: "web", Name: "data", Service: "web", Slot: i + 1,

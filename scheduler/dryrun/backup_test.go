@@ -26,7 +26,7 @@ func TestBeforeUpdate(t *testing.T) {
 	first, running := revision(1, nil)
 	second, _ := revision(2, running)
 	w := newSimulation(scheduler.Input{
-		ClusterID: "0123456789abcdef", Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), View: first, Format: cluster.FormatNewest,
+		ClusterID: "0123456789abcdef", Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), View: first,
 		Nodes: []cluster.Node{{Name: "n1", State: cluster.NodeReady}}, Inventories: []cluster.Inventory{{Node: "n1"}},
 	})
 	p := &planner{plan: &Plan{}}

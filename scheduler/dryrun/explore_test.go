@@ -210,7 +210,7 @@ type branch struct {
 }
 
 func (e *explorer) start(db app) branch {
-	in := scheduler.Input{ClusterID: "0123456789abcdef", Format: cluster.FormatNewest, Index: 5, Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
+	in := scheduler.Input{ClusterID: "0123456789abcdef", Index: 5, Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
 	for _, name := range []string{"node-1", "node-2"} {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})

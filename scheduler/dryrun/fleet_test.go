@@ -250,7 +250,7 @@ func (f *fleet) input() *scheduler.Input {
 		ClusterID: fleetID, Now: f.now, Index: s.Index(), View: f.verifier.View(), Nodes: s.Nodes(), Replicas: s.Replicas(),
 		Services: s.Services(), Deployments: s.DeploymentStatuses(),
 		Pool: s.Meta().Pool, Mesh: s.MeshNodes(), Slices: s.Slices(),
-		Format: s.Format(), Volumes: s.Volumes(), Inventories: s.Inventories(), HostPaths: s.HostPaths(), Era: s.Era(),
+		Volumes: s.Volumes(), Inventories: s.Inventories(), HostPaths: s.HostPaths(), Era: s.Era(),
 	}
 }
 

@@ -34,7 +34,7 @@ func shopTree(t *testing.T, file string) *Tree {
 }
 
 func newHistory(t *testing.T, file string) *history {
-	in := scheduler.Input{ClusterID: "0123456789abcdef", Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC), Format: cluster.FormatNewest}
+	in := scheduler.Input{ClusterID: "0123456789abcdef", Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
 	for _, name := range []string{"node-1", "node-2", "node-3"} {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})

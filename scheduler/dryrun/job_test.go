@@ -30,7 +30,7 @@ func TestJobs(t *testing.T) {
 	}}}
 	view := &verified.View{Rules: signing.RulesNewest, Claim: 1, Deployments: map[string]*verified.Accepted{"shop": a}}
 	w := newSimulation(scheduler.Input{
-		ClusterID: "0123456789abcdef", Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), View: view, Format: cluster.FormatNewest,
+		ClusterID: "0123456789abcdef", Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), View: view,
 		Nodes: []cluster.Node{{Name: "n1", State: cluster.NodeReady}}, Inventories: []cluster.Inventory{{Node: "n1"}},
 	})
 	if !w.run(t.Context(), view) {

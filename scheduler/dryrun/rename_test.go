@@ -317,8 +317,7 @@ func TestEnvironmentThatReturns(t *testing.T) {
 	f.remove("deployments/wiki/env/staging")
 	f.submit("wiki@staging")
 	in := f.input()
-	orphan := diagnosis.Volumes(diagnosis.VolumeInput{View: in.View, Nodes: in.Nodes, Volumes: in.Volumes,
-		Format: in.Format})[0]
+	orphan := diagnosis.Volumes(diagnosis.VolumeInput{View: in.View, Nodes: in.Nodes, Volumes: in.Volumes})[0]
 	folder := regexp.MustCompile(`declare volume data in (\S+) again`).FindStringSubmatch(orphan.Reason)
 	if folder == nil {
 		t.Fatalf("%+v", orphan)

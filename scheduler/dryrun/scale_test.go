@@ -34,7 +34,6 @@ func BenchmarkPlan(b *testing.B) {
 		view.Deployments[name] = &verified.Accepted{Name: name, Rules: signing.RulesNewest, Revision: signing.Hash{1}, Claim: 1, Desired: deployment(name, "1")}
 	}
 	in := scheduler.Input{ClusterID: "0123456789abcdef", Now: time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC), View: view}
-	in.Format = cluster.FormatNewest
 	for i := range 10 {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: fmt.Sprintf("n%d", i), State: cluster.NodeReady, CPU: 64e9, Memory: 1 << 40})
 	}

@@ -41,7 +41,7 @@ type simulation struct {
 // depend on that timing.
 func newSimulation(in scheduler.Input) *simulation {
 	w := &simulation{now: in.Now, activeAt: in.Now, ready: map[string]bool{}, moved: map[string]bool{}, filled: map[string]bool{}, fixed: scheduler.Input{
-		ClusterID: in.ClusterID, Era: in.Era, Format: in.Format, Pool: in.Pool, Nodes: in.Nodes, Inventories: in.Inventories,
+		ClusterID: in.ClusterID, Era: in.Era, Pool: in.Pool, Nodes: in.Nodes, Inventories: in.Inventories,
 		Backups: in.Backups, MassLossUntil: in.MassLossUntil, DryRun: true,
 	}}
 	var mesh []cluster.MeshNode
@@ -51,7 +51,7 @@ func newSimulation(in scheduler.Input) *simulation {
 	}
 	w.state = cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments()).Read()
 	w.advance(w.state.WithRecords(cluster.Records{
-		Meta: cluster.Meta{ID: in.ClusterID, Format: in.Format, Pool: in.Pool}, Nodes: in.Nodes, Replicas: in.Replicas, Services: in.Services,
+		Meta: cluster.Meta{ID: in.ClusterID, Format: cluster.FormatNewest, Pool: in.Pool}, Nodes: in.Nodes, Replicas: in.Replicas, Services: in.Services,
 		Deployments: in.Deployments, MeshNodes: append(mesh, in.Mesh...), Slices: in.Slices, Volumes: in.Volumes, HostPaths: in.HostPaths,
 	}, in.Index, in.Now))
 	return w

@@ -105,7 +105,7 @@ func removesNode(view *verified.View, node string) bool {
 // volumeStatuses returns the rows of jaco status volumes.
 func volumeStatuses(in scheduler.Input) []status.Volume {
 	return diagnosis.Volumes(diagnosis.VolumeInput{
-		View: in.View, Nodes: in.Nodes, Replicas: in.Replicas, Volumes: in.Volumes, Deployments: in.Deployments, Format: in.Format,
+		View: in.View, Nodes: in.Nodes, Replicas: in.Replicas, Volumes: in.Volumes, Deployments: in.Deployments,
 	})
 }
 
@@ -117,7 +117,7 @@ func (p *planner) orphans(view *verified.View) map[string]bool {
 		newest.Deployments[name] = &verified.Accepted{Name: name, Desired: a.Desired}
 	}
 	out := map[string]bool{}
-	for _, v := range diagnosis.Volumes(diagnosis.VolumeInput{View: newest, Volumes: p.State.Volumes, Format: cluster.FormatNewest}) {
+	for _, v := range diagnosis.Volumes(diagnosis.VolumeInput{View: newest, Volumes: p.State.Volumes}) {
 		out[cluster.VolumeKey(v.Node, v.Engine)] = v.Orphan
 	}
 	return out

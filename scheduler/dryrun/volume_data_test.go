@@ -37,7 +37,7 @@ func settled(t *testing.T, before *Tree) func(*Input) {
 			}
 			view.Deployments[name] = &verified.Accepted{Name: name, Rules: signing.RulesNewest, Revision: before.Root, Claim: 1, Desired: d}
 		}
-		in.State = &scheduler.Input{ClusterID: "0123456789abcdef", Now: in.Now, View: view, Format: cluster.FormatNewest}
+		in.State = &scheduler.Input{ClusterID: "0123456789abcdef", Now: in.Now, View: view}
 		for _, name := range []string{"node-1", "node-2", "node-3"} {
 			in.State.Nodes = append(in.State.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 			in.State.Inventories = append(in.State.Inventories, cluster.Inventory{Node: name})
