@@ -16,7 +16,7 @@ func TestYesAnswersEveryQuestion(t *testing.T) {
 	p := clitest.NewPullRequest(t, clitest.NewRelease)
 	wantParts(t, p.Jaco(t, "", "audit review --head HEAD --yes"), "--yes requires --sign")
 	wantParts(t, p.Jaco(t, "n\n", "audit review --head HEAD --sign --yes"),
-		"Pushed the tag approve/shop@prod/", "Pushed the tag approve/shop@staging/", "!error")
+		"shop@prod starts", "shop@staging starts", "Pushed the tag approve/_list/", "!error")
 
 	p = clitest.NewPullRequest(t, map[string]string{"README.md": "text\n"})
 	wantParts(t, p.Jaco(t, "", "audit review --head HEAD --sign --yes"), "Nothing to approve", "!error")
