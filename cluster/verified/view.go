@@ -101,9 +101,6 @@ type View struct {
 	Outdated []signing.Reapproval
 	// Rules is the version of the approval rules for the next claim.
 	Rules signing.Rules
-	// SectionsUnguarded is set while the cluster still uses the old approval rules, and those rules
-	// let any approver of cluster.yaml change sections that would otherwise need a root signer.
-	SectionsUnguarded bool
 	// GuardBackupSecrets is set if cluster.yaml may have been changed by signers who may not change
 	// its backup section.
 	GuardBackupSecrets bool
