@@ -1,6 +1,10 @@
 package cluster
 
-import "time"
+import (
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/wait"
+)
 
 const (
 	// crashLoopCrashes is the number of consecutive crashes that make a crash loop.
@@ -18,7 +22,7 @@ const AttemptResetDelay = 10 * time.Minute
 // RestartBackoff returns the delay before a restart that follows the given number of attempts. It doubles from a
 // second up to a minute.
 func RestartBackoff(attempts int) time.Duration {
-	return min(time.Second<<min(max(attempts, 0), 6), time.Minute)
+	return wait.Backoff{Min: time.Second, Max: time.Minute}.Delay(attempts)
 }
 
 // EventReplicaCrashed reports that a container exited although it should have kept running or

@@ -70,13 +70,7 @@ func runEdgeVersion(ctx context.Context, file string, run func(context.Context) 
 	process.EnterEdge()
 	running, replace := context.WithCancelCause(ctx)
 	defer replace(nil)
-	go process.FollowEdge(running, func() { // exits when its context is canceled
-		cause := host.ErrReplace
-		if process.NextEdgeIsNewer() {
-			cause = host.ErrReplaceWithNewer
-		}
-		replace(cause)
-	})
+	go process.FollowEdge(running, func() { replace(host.ErrReplace) }) // exits when its context is canceled
 	err = run(running)
 	if ctx.Err() == nil && errors.Is(context.Cause(running), host.ErrReplace) {
 		return errors.Join(err, process.ReplaceEdge())

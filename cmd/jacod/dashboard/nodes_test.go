@@ -34,7 +34,7 @@ func wantParts(t *testing.T, html string, parts ...string) {
 func TestNodeList(t *testing.T) {
 	s := example(t)
 	wantParts(t, tableRow(t, serve(t, s), "/nodes", "node-node-1"), `<a href="/nodes/node-1">`, "leader",
-		"1.5 of 4 cores", `width="38%"`, "7.0 of 8.0 GiB", `<span class="warn">88 %`, "122 of 200 GiB", "1 replica</a><small>shop</small>")
+		"1.5 of 4 cores", `width="38%"`, "7.0 GiB of 8.0 GiB", `<span class="warn">88 %`, "122 GiB of 200 GiB", "1 replica</a><small>shop</small>")
 	if row := tableRow(t, serve(t, s), "/nodes", "node-node-2"); strings.Contains(row, "%") || strings.Contains(row, "shop") {
 		t.Errorf("a node without measurements or replicas shows some:\n%s", row)
 	}

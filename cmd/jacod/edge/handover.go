@@ -71,8 +71,7 @@ func inheritedFiles() map[string]*os.File {
 }
 
 // dnsHandover returns DNS options that take over the inherited DNS sockets, and that pass the
-// sockets on if ctx is canceled in order to exec a newer version. An older version may neither use
-// nor close the sockets, and could then not bind the port.
+// sockets on if ctx is canceled in order to exec another version.
 func dnsHandover(ctx context.Context, files map[string]*os.File, logger *slog.Logger) dns.Options {
 	inherited := map[netip.Addr]dns.Sockets{}
 	for name := range files {
@@ -82,7 +81,7 @@ func dnsHandover(ctx context.Context, files map[string]*os.File, logger *slog.Lo
 		}
 	}
 	return dns.Options{Inherited: inherited, Leave: func(address netip.Addr, sockets dns.Sockets) {
-		if errors.Is(context.Cause(ctx), host.ErrReplaceWithNewer) {
+		if errors.Is(context.Cause(ctx), host.ErrReplace) {
 			leaveOpen(dnsUDPPrefix+address.String(), sockets.UDP, logger)
 			leaveOpen(dnsTCPPrefix+address.String(), sockets.TCP, logger)
 		}

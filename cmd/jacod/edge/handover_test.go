@@ -13,14 +13,14 @@ import (
 	"github.com/jaco-sh/jaco/mesh/dns"
 )
 
-func TestOnlyNewerVersionInheritsDNSSockets(t *testing.T) {
+func TestNextVersionInheritsDNSSockets(t *testing.T) {
 	file, err := os.Open(os.DevNull)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
 	gateway, logger := netip.MustParseAddr("10.64.0.17"), slog.New(slog.DiscardHandler)
-	for cause, want := range map[error]bool{host.ErrReplaceWithNewer: true, host.ErrReplace: false, context.Canceled: false} {
+	for cause, want := range map[error]bool{host.ErrReplace: true, context.Canceled: false} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(cause)
 		dnsHandover(ctx, nil, logger).Leave(gateway, dns.Sockets{UDP: file, TCP: file})

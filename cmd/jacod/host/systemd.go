@@ -35,10 +35,6 @@ func Notify(ctx context.Context, state ...string) error {
 // version. From systemd's point of view, the service keeps running.
 var ErrReplace = errors.New("switching to another jacod version")
 
-// ErrReplaceWithNewer is an ErrReplace whose next version is known to be newer. Only the edge uses
-// it.
-var ErrReplaceWithNewer = fmt.Errorf("%w, which is newer", ErrReplace)
-
 // NotifyEnd sends STOPPING=1 to systemd. It sends nothing if ctx was canceled with ErrReplace,
 // because systemd would then wait for the process to exit, and eventually kill the new version.
 func NotifyEnd(ctx context.Context) error {

@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"cmp"
 	"context"
 	"time"
 )
@@ -56,13 +55,6 @@ func (p *Process) outdated() bool {
 		return choice.Settled() != p.Self.Version
 	}
 	return p.Installed != p.Self
-}
-
-// NextEdgeIsNewer reports whether ReplaceEdge would exec a version that is known to be newer than
-// this process.
-func (p *Process) NextEdgeIsNewer() bool {
-	choice, err := p.Store.Load()
-	return err == nil && older(p.Self.Version, cmp.Or(choice.Settled(), p.Installed.Version))
 }
 
 // ReplaceEdge execs the version that the edge should run. It returns only on error.
