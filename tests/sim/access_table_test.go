@@ -1,5 +1,7 @@
 package sim
 
+import "strings"
+
 // access is one row of the table of what nodes may send each other. Every log command and every
 // RPC of the Peer and Join services needs a row (TestAccessTableIsComplete), and TestAccess sends
 // each row's request to a running leader from every kind of node.
@@ -141,7 +143,7 @@ var rpcAccess = []access{
 		"Makes a node send a TLS handshake to any address. A false answer can put a proxy in the path to a node that has left its address."},
 	{"Peer/IssueToken", `kind: "read" ttl_seconds: 60 operator: "uid:0@$node"`, members,
 		"Gives others read access to status, logs and audit, which it has itself."},
-	{"Peer/IssueToken", `kind: "join" ttl_seconds: 60 operator: "uid:0@$node" checkpoint: "x"`, voters,
+	{"Peer/IssueToken", `kind: "join" ttl_seconds: 60 operator: "uid:0@$node" checkpoint_hash: "` + strings.Repeat("x", 32) + `"`, voters,
 		"Adds machines of its own, which it could do with the CA key anyway."},
 	{"Peer/Checkpoint", `token_id: "$token"`, members, "Reads a join token's checkpoint, as anyone with the token's public id can."},
 	{"Peer/CopyCheckpoint", `token_id: "$token"`, members, "Makes a node store the checkpoint of an active join token."},
