@@ -66,7 +66,7 @@ func (p *Result) baseOf(ctx context.Context, repo *cli.Clone, base string) (cli.
 
 // renderApprovals prints the predicted approvals, and the command that adds one.
 func (p *Result) renderApprovals(out io.Writer) {
-	if len(p.Approvals) == 0 || p.RefusedWhole {
+	if len(p.Approvals) == 0 {
 		return
 	}
 	fmt.Fprintf(out, "\nApprovals of commit %s, after %s:\n", p.head.Short(), p.merge)
