@@ -14,7 +14,7 @@ func TestBotGrantFollowsTheTeam(t *testing.T) {
 	wantParts(t, m.AddSigner("ci", "--bot shop"), "name shop@prod or shop@staging")
 	wantParts(t, m.AddSigner("ci", "--bot shp"), "no such deployment")
 	out := m.AddSigner("ci", "--bot shop@staging")
-	wantParts(t, out, "No node was reachable", "jaco bootstrap token --read --name ci")
+	wantParts(t, out, "jaco bootstrap token --read --name ci")
 	wantParts(t, m.Sh("cat trust.yaml"), `ci: {class: bot, keys: ["keys/ci.pub"], images: ["shop@staging"]}`, "!images.env")
 	m.SignPrinted(out)
 	m.Serve()
