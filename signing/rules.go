@@ -152,6 +152,9 @@ func (r Rules) checkPolicy(t *Trust) error {
 	return nil
 }
 
+// PredatesApprovalSettings reports whether a policy uses no field that is newer than release 0.4.
+func (t *Trust) PredatesApprovalSettings() bool { return RulesChanges.checkPolicy(t) == nil }
+
 func errNewField(name string) error {
 	return refuse(ReasonTrust, "trust.yaml: the field %s needs a newer version of JACO on every node: finish the upgrade first", name)
 }

@@ -33,7 +33,7 @@ func TestSettingsArriveWithTheSecondSigner(t *testing.T) {
 		"a colleague":    {want: []string{combine, rollback}},
 		"a bot":          {flags: "--bot shop", want: []string{combine, "!rollback_approvals"}},
 		"a chosen value": {script: `$acombine_approvals: false`, want: []string{"!" + combine, rollback}},
-		"an old policy":  {script: `/^cloud_metadata/d; /^service_names/d`, want: []string{combine, rollback}},
+		"an old policy":  {script: `/^cloud_metadata/d; /^service_names/d`, want: []string{"!_approvals"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newSoleSigner(t, test.script)
