@@ -109,7 +109,6 @@ type fakeExtras struct {
 	paths     []cluster.HostPath
 }
 
-func (s fakeSnapshot) Format() uint32 { return cluster.FormatNewest }
 func (s fakeSnapshot) VolumesOnNode(string) []cluster.Volume {
 	return slices.DeleteFunc(slices.Clone(s.volumes), func(v cluster.Volume) bool { return v.Node == "node-2" })
 }

@@ -73,10 +73,10 @@ func withCode(code refusalCode, err error) error { return &codedError{code, err}
 // codeOf returns the code that withCode attached to the error. Without such a code, it returns the
 // general code for the wrapped sentinel error, such as ErrInvalid.
 func codeOf(refusal error) refusalCode {
-	var coded *codedError
-	switch {
-	case errors.As(refusal, &coded):
+	if coded, ok := errors.AsType[*codedError](refusal); ok {
 		return coded.code
+	}
+	switch {
 	case errors.Is(refusal, ErrInvalid):
 		return codeInvalid
 	case errors.Is(refusal, ErrConflict):

@@ -91,12 +91,10 @@ func (c *compilation) imageVariables() map[string]imageVariable {
 		number := 0
 		for line := range strings.Lines(string(data)) {
 			number++
-			name, value, found := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
-			if variable, tag, _ := parseImageLine(line); variable != "" {
-				name, value = variable, tag
-			}
-			if name = strings.TrimSpace(name); found && name != "" && nameLength(name) == len(name) {
-				c.assignments[name] = imageVariable{strings.Trim(value, ` "'`), layer, number}
+			values := map[string]string{}
+			_ = ReadEnvFile([]byte(line), "", values, func(string) (string, bool) { return "", false }) // imageTags reports it
+			for name, value := range values {
+				c.assignments[name] = imageVariable{value, layer, number}
 			}
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"unicode"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 const (
@@ -38,7 +40,7 @@ func parseHtpasswd(data []byte) (*htpasswd, error) {
 	var names []string
 	var problem error
 	hashes, number := map[string]string{}, 0 // the hash is "" for an omitted user
-	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) {
+	for line := range strings.Lines(string(yamlhint.UTF8(data))) {
 		number++
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 // ExitBrokenPipe is the exit status of a command that was killed by SIGPIPE.
@@ -32,18 +34,15 @@ func WithPipefail(command []string) []string {
 		!shellCommandFlag.MatchString(command[1]) || !strings.Contains(command[script], "|") {
 		return command
 	}
-	text := shellQuote(command[script])
+	text := status.ShellQuote(command[script])
 	fallback := `if command -v bash >/dev/null; then exec bash --posix -O xpg_echo -o pipefail ` + command[1] + " " + text + ` "$0" "$@"; fi; eval ` + text
 	if rewritten, ok := rewritePipelines(command[script]); ok {
-		fallback = "eval " + shellQuote(rewritten)
+		fallback = "eval " + status.ShellQuote(rewritten)
 	}
 	command = slices.Clone(command)
 	command[script] = "if (set -o pipefail) 2>/dev/null; then set -o pipefail; eval " + text + "; else " + fallback + "; fi"
 	return command
 }
-
-// shellQuote quotes a script. syntax.Quote refuses line breaks for a POSIX shell.
-func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // rewritePipelines emulates pipefail in a list of simple commands. It returns false for a script
 // with anything else, such as a compound command or a here-document.

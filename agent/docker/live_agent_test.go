@@ -59,7 +59,6 @@ func (s liveSnapshot) ReplicasOf(string) []cluster.Replica             { return 
 func (s liveSnapshot) MovesTo(string) []cluster.Service                { return nil }
 func (s liveSnapshot) ClaimsAfter(uint64) []cluster.Claim              { return nil }
 func (s liveSnapshot) Index() uint64                                   { return 1 }
-func (s liveSnapshot) Format() uint32                                  { return cluster.FormatNewest }
 func (s liveSnapshot) VolumesOnNode(string) []cluster.Volume           { return nil }
 func (s liveSnapshot) Volumes() []cluster.Volume                       { return nil }
 func (s liveSnapshot) Backup(string, string) (cluster.Backup, bool)    { return cluster.Backup{}, false }

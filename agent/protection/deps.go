@@ -31,8 +31,6 @@ type Snapshot interface {
 	DeploymentStatus(name string) (cluster.DeploymentStatus, bool)
 	// DeploymentStatuses lists the status records of deployments, which include rollbacks.
 	DeploymentStatuses() []cluster.DeploymentStatus
-	// Format returns the log format.
-	Format() uint32
 	// VolumesOnNode lists the volume records of a node.
 	VolumesOnNode(node string) []cluster.Volume
 	// UnnamedElsewhere checks whether a replica may start with an empty unnamed volume at the given

@@ -4,7 +4,6 @@ package display
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/dustin/go-humanize"
 )
@@ -46,18 +45,4 @@ func VolumeSize(bytes int64) string {
 		return "< 1 MiB"
 	}
 	return "~" + Size(bytes)
-}
-
-// Duration formats a duration as a whole number of seconds, minutes, hours or days.
-func Duration(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d < time.Minute:
-		return fmt.Sprintf("%d s", int(d.Seconds()))
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%d min", int(d.Minutes()))
-	case d < 2*day:
-		return fmt.Sprintf("%d h", int(d.Hours()))
-	}
-	return fmt.Sprintf("%d days", int(d/day))
 }

@@ -37,8 +37,8 @@ func (s *forgeSender) send(ctx context.Context, m message) error {
 		return err
 	}
 	err = s.client.post(ctx, c)
-	var response *responseError
-	if !errors.As(err, &response) {
+	response, ok := errors.AsType[*responseError](err)
+	if !ok {
 		return err
 	}
 	if s.config.Forge == desired.GitLab && response.code == http.StatusBadRequest && strings.Contains(response.body, "Cannot transition status") {

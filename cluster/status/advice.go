@@ -11,8 +11,8 @@ import (
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_,./-]+$`)
 
-// ShellQuote quotes text for a POSIX shell, if it needs quoting. Unlike syntax.Quote, it also quotes "!",
-// which an interactive shell expands.
+// ShellQuote quotes text for a POSIX shell, if it needs quoting. Unlike syntax.Quote, it accepts line
+// breaks, and quotes "!", which an interactive shell expands.
 func ShellQuote(text string) string {
 	if plainWord.MatchString(text) {
 		return text

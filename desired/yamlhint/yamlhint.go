@@ -4,13 +4,14 @@ package yamlhint
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	xunicode "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Hint is a likely cause of an error.
@@ -37,7 +38,7 @@ func Tab(data []byte, errorLine int) (Hint, bool) {
 // space: at either end of a line, or next to punctuation. YAML treats such a character as text.
 func Space(data []byte) (Hint, bool) {
 	n := 0
-	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) {
+	for line := range strings.Lines(string(UTF8(data))) {
 		n++
 		if strings.HasPrefix(strings.TrimLeft(line, " \t"), "#") {
 			continue
@@ -88,17 +89,10 @@ func HiddenBreak(data []byte) (Hint, bool) {
 }
 
 // UTF8 removes a byte order mark. If the mark is that of UTF-16, it converts the text to UTF-8.
+// Windows PowerShell writes redirected output as UTF-16, and Notepad may add a mark.
 func UTF8(data []byte) []byte {
-	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
-		if rest, found := bytes.CutPrefix(data, []byte(mark)); found {
-			units := make([]uint16, len(rest)/2)
-			for i := range units {
-				units[i] = order.Uint16(rest[2*i:])
-			}
-			return []byte(string(utf16.Decode(units)))
-		}
-	}
-	return bytes.TrimPrefix(data, []byte("\ufeff"))
+	text, _, _ := transform.Bytes(xunicode.BOMOverride(transform.Nop), data) // invalid input becomes U+FFFD
+	return text
 }
 
 // Word quotes text unless YAML reads it as the same string in a flow sequence.

@@ -16,12 +16,10 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // WithClient calls fn with a client for the selected endpoint.
@@ -171,7 +169,7 @@ func ReadToken(path string, stdin io.Reader, kind cluster.TokenKind) (rpc.Token,
 	if err != nil {
 		return rpc.Token{}, fmt.Errorf("--token-file: %w", err)
 	}
-	return ParseToken(string(DecodeText(text)), "--token-file "+path, kind)
+	return ParseToken(string(yamlhint.UTF8(text)), "--token-file "+path, kind)
 }
 
 // ReadLimited reads at most limit bytes from the start of a file.
@@ -182,15 +180,6 @@ func ReadLimited(path string, limit int64) ([]byte, error) {
 	}
 	defer file.Close()
 	return io.ReadAll(io.LimitReader(file, limit))
-}
-
-// DecodeText converts text with a byte order mark to plain UTF-8. Windows PowerShell writes
-// redirected output as UTF-16, and Notepad may add a byte order mark.
-func DecodeText(text []byte) []byte {
-	if decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text); err == nil {
-		return decoded
-	}
-	return text
 }
 
 // NodeTimeout limits how long a command that also works without a cluster waits for the node's state.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // localContext is the name of the built-in context, which selects the local socket.
@@ -106,7 +107,7 @@ func loadContexts() (*contextFile, error) {
 
 // parse decodes the content of the context file into f. A syntax error names its line.
 func (f *contextFile) parse(data []byte) error {
-	data = DecodeText(data)
+	data = yamlhint.UTF8(data)
 	if len(bytes.TrimSpace(data)) == 0 {
 		return errors.New("the file is empty")
 	}

@@ -5,7 +5,8 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
+
+	"github.com/dustin/go-humanize"
 
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -59,15 +60,15 @@ func renderRevision(out io.Writer, d *status.Deployment) {
 	}
 	text := terminal.ShortID(cmp.Or(d.Revision, d.Target))
 	if age := revisionAge(d); age != "" {
-		text += ", " + age + " ago"
+		text += ", " + age
 	}
 	renderLabelled(out, "Revision ", text+": "+terminal.Sanitize(d.Subject))
 }
 
-// revisionAge returns the age of a deployment's revision, or "" if its date is unknown.
+// revisionAge returns the age of a deployment's revision, such as "3 hours ago", or "" if its date is unknown.
 func revisionAge(d *status.Deployment) string {
 	if d.RevisionAt.IsZero() {
 		return ""
 	}
-	return display.Duration(max(time.Since(d.RevisionAt), 0)) // the author's clock may be ahead
+	return humanize.Time(d.RevisionAt)
 }

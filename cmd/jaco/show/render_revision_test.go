@@ -23,9 +23,9 @@ func TestStatusShowsSubjectAndAge(t *testing.T) {
 			}
 		}
 	}
-	want("", "table", "  3 h  ", "Fix �[2Jthe cart.", ".…\n", "!.end", "!TARGET")
+	want("", "table", "  3 hours ago  ", "Fix �[2Jthe cart.", ".…\n", "!.end", "!TARGET")
 	want("", "wide", ".end\n", "TARGET")
-	want("shop", "table", "\nRevision b2b2b2b2b2b2, 3 h ago: Fix �[2Jthe cart.", ".end\n")
+	want("shop", "table", "\nRevision b2b2b2b2b2b2, 3 hours ago: Fix �[2Jthe cart.", ".end\n")
 	want("blog", "table", "!Revision")
 
 	shop.Target = commitC

@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -28,7 +29,7 @@ func readSignerKey(file, age string) (key signerKey, err error) {
 		return key, fmt.Errorf("read the key file: %w", err)
 	}
 	const hint = "Ask for a public key, such as ~/.ssh/id_ed25519.pub or the output of gpg --armor --export."
-	text := strings.TrimSpace(strings.ReplaceAll(string(cli.DecodeText(data)), "\r\n", "\n"))
+	text := strings.TrimSpace(strings.ReplaceAll(string(yamlhint.UTF8(data)), "\r\n", "\n"))
 	if strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "AGE-SECRET-KEY") {
 		return key, policyedit.Refuse(file+" contains a private key", hint)
 	}

@@ -19,7 +19,7 @@ func explain(err error, data []byte) error {
 		if hint, found := yamlhint.Tab(data, 0); found {
 			return fmt.Errorf("%w; %s", err, hint.Message)
 		}
-	} else if typeError := new(yaml.TypeError); errors.As(err, &typeError) {
+	} else if _, ok := errors.AsType[*yaml.TypeError](err); ok {
 		if node := firstQuotedScalar(&document); node != nil {
 			return fmt.Errorf("%w; line %d has %q%s", err, node.Line, node.Value, yamlhint.Quotes(node.Value))
 		}

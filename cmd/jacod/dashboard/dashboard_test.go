@@ -187,7 +187,7 @@ func TestPages(t *testing.T) {
 		"/deployments/shop": {"Give the shop more room", "environment.LOG_LEVEL", "shop.example.com", "runs whole and healthy", "report", "5 GiB", "/srv/uploads"},
 		"/nodes":            {"node-2", "0.25"},
 		"/routes":           {"shop.example.com", "ACME"},
-		"/data":             {"jaco_shop_data", ">present<", "read back", "it shrank; restore it", "60 min ago", "shop:/srv/uploads", `warn">no backup<`},
+		"/data":             {"jaco_shop_data", ">present<", "read back", "it shrank; restore it", "1 hour ago", "shop:/srv/uploads", `warn">no backup<`},
 		"/jobs":             {"report", "0 2 * * * UTC", "Complete"},
 		"/audit?type=x":     {`name="type" value="x"`, "converged"},
 	} {

@@ -109,7 +109,7 @@ func TestBeforeFirstRunAndBackup(t *testing.T) {
 	d.Services = append(d.Services, status.Service{Name: "report", Image: "report:1"}, status.Service{Name: "idle", Image: "idle:1"})
 	s.status.Jobs[0].Runs = nil
 	s.status.Backups = []status.Backup{{Deployment: "shop", Volume: "data", Target: "main", Next: new(noon.Add(time.Minute))}}
-	wantInPage(t, pageAt(serve(t, s), shopPage), "report:1 job 0", "idle:1 0/0", "report not run yet, next", "no backup yet, next in 1 min")
+	wantInPage(t, pageAt(serve(t, s), shopPage), "report:1 job 0", "idle:1 0/0", "report not run yet, next", "no backup yet, next 1 minute from now")
 }
 
 // TestSelectionIsKept follows links as a browser without JavaScript does.

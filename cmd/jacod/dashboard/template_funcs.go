@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/proof"
@@ -125,17 +127,13 @@ func stamp(v any) string {
 	return ""
 }
 
-// ago formats a time relative to now, such as "5 min ago" or "in 3 h".
+// ago formats a time relative to now, such as "5 minutes ago" or "3 hours from now".
 func (d *Dashboard) ago(v any) string {
 	t := toTime(v)
 	if t.IsZero() {
 		return "–"
 	}
-	since := d.clock().Sub(t)
-	if since < 0 {
-		return "in " + display.Duration(-since)
-	}
-	return display.Duration(since) + " ago"
+	return humanize.RelTime(t, d.clock(), "ago", "from now")
 }
 
 // took formats the duration between two times. It returns a dash if either time is missing or the
@@ -145,7 +143,7 @@ func took(from, to any) string {
 	if a.IsZero() || b.Before(a) {
 		return "–"
 	}
-	return display.Duration(b.Sub(a))
+	return b.Sub(a).Round(time.Second).String()
 }
 
 // percent formats a percentage, or returns a dash for nil.

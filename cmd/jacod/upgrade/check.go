@@ -66,7 +66,7 @@ func runProgram(ctx context.Context, path string, args ...string) (string, error
 	out, err := command.Output()
 	if err != nil {
 		stderr := ""
-		if failed := new(exec.ExitError); errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 			stderr = ": " + strings.TrimSpace(string(failed.Stderr))
 		}
 		return "", fmt.Errorf("run %s %s: %w%s", path, strings.Join(args, " "), err, stderr)
