@@ -401,14 +401,14 @@ const largeType = 90
 var largestTypes = map[string]int{
 	"desired.builder":           151,
 	"cluster.Snapshot":          137,
-	"cluster/diagnosis.Input":   136,
+	"cluster/diagnosis.Input":   132,
 	"scheduler.service":         106,
 	"desired.value":             105,
-	"signing.Trust":             98,
+	"signing.Trust":             94,
 	"cluster/verifier.Verifier": 96,
-	"scheduler/dryrun.planner":  93,
+	"scheduler/dryrun.planner":  92,
 	"scheduler.pass":            73,
-	"cmd/jacod/node.member":     61,
+	"cmd/jacod/node.member":     59,
 }
 
 // ownerOf returns the type that a function operates on: that of its receiver, or else that of its first parameter.

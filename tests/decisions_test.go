@@ -27,7 +27,7 @@ var decisions = []decision{
 	{
 		names:   []string{"signing.Options{}"},
 		within:  []string{""},
-		except:  []string{"cluster/claim.go", "cluster/clustertest/"},
+		except:  []string{"cluster/old_formats.go", "cluster/clustertest/"},
 		instead: "cluster.VerifyOptions",
 	},
 	{

@@ -9,14 +9,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 )
 
-func TestCheckRunningRevisions(t *testing.T) {
+func TestUncompilableRevisions(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "web:1"), nil)
 	b.claim(b.deploy(b.alice, "shop", "web:2"), nil)
 	invalid := b.commit(b.alice, map[string]string{"deployments/shop/compose.yaml": "services: {web: {image: web:3, shm_size: x}}\n"})
 	b.claim(invalid, nil)
-	if err := b.CheckRunningRevisions(); err != nil {
-		t.Errorf("with a revision that never ran: %v", err)
+	if found := b.View().Uncompilable; len(found) > 0 {
+		t.Errorf("with a revision that never ran: %+v", found)
 	}
 
 	// Another version has accepted the invalid revision.
@@ -30,22 +30,24 @@ func TestCheckRunningRevisions(t *testing.T) {
 			r.Units["shop"] = unit
 		})
 	}
-	wantRefusal := func(when string) {
+	wantRunning := func(when string, want bool) {
 		t.Helper()
-		if err := b.CheckRunningRevisions(); err == nil || !strings.Contains(err.Error(), "deployments/shop/compose.yaml:1") {
-			t.Errorf("%s: %v, want an error with the file and the line", when, err)
+		found := b.View().Uncompilable
+		if len(found) != 1 || !strings.Contains(found[0].Reason, "deployments/shop/compose.yaml:1") {
+			t.Fatalf("%s: %+v, want one revision with the file and the line", when, found)
+		}
+		if got := found[0].Runs(b.state.Read()); got != want {
+			t.Errorf("%s: the revision runs: %t", when, got)
 		}
 	}
 	restartWith(UnitRecord{Active: &accepted, Previous: shop.Active})
-	wantRefusal("while the revision is in force")
+	wantRunning("while the revision is in force", true)
 
 	restartWith(UnitRecord{Active: shop.Active, Previous: &accepted})
-	if err := b.CheckRunningRevisions(); err != nil {
-		t.Errorf("after the revision was replaced: %v", err)
-	}
+	wantRunning("after the revision was replaced", false)
 	replica := clustertest.Replica(1, 1)
 	replica.Node = b.state.Read().Nodes()[0].Name
 	replica.Revision = invalid
 	b.apply(b.now, &cluster.ApplyPlan{Create: []cluster.Replica{replica}})
-	wantRefusal("while the replaced revision has a replica")
+	wantRunning("while the replaced revision has a replica", true)
 }

@@ -59,6 +59,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		view.Deployments[name] = accepted
 	}
 	v.warnOfAssumedGrants(view, &record)
+	view.Uncompilable = uncompilableRevisions(&record, known)
 	viewBlocked(view, record.Position.Units)
 	v.viewOutdated(view, &record)
 	blockRollbacksAfterTakeOver(view)

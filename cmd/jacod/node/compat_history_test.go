@@ -80,7 +80,7 @@ func sealReleasedAudit(t *testing.T, n *testNode) {
 	if files := plainSegments(t, n); m.state.Read().Format() < cluster.FormatRelease3 && len(files) != 1 {
 		t.Fatalf("uncompressed segments: %q", files)
 	}
-	check(t, m.leaveOldFormat(t.Context()))
+	check(t, leaveOldFormat(t.Context(), m.raftLog))
 	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.MoveRepo{URL: filepath.Join(n.config.DataDir, "repo.git")}))
 }
 

@@ -182,7 +182,7 @@ func checkGate(t *testing.T, m *member) {
 	if !errors.Is(err, cluster.ErrFormat) {
 		t.Errorf("a proposal in the old format returned %v", err)
 	}
-	if m.raftProtocol() != identity.ProtocolRaftUpgrade() {
+	if m.dataFormat.raftProtocol() != identity.ProtocolRaftUpgrade() {
 		t.Error("the node can get the votes of older releases")
 	}
 	const advice = "on every node"
@@ -193,8 +193,8 @@ func checkGate(t *testing.T, m *member) {
 		t.Errorf("the heartbeat reports ready: %t, with the reason %q", hb.Ready, hb.Reason)
 	}
 
-	check(t, m.leaveOldFormat(t.Context()))
-	if m.hasOldData() || m.raftProtocol() != identity.ProtocolRaft {
+	check(t, leaveOldFormat(t.Context(), m.raftLog))
+	if m.dataFormat.isOld() || m.dataFormat.raftProtocol() != identity.ProtocolRaft {
 		t.Error("the node still waits after the raise")
 	}
 }

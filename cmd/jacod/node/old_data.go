@@ -4,9 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"sync/atomic"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/verifier"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 )
 
 // A release runs beside the previous release, and opens the data of all. Data below cluster.FormatOldest
@@ -23,23 +28,60 @@ import (
 // errOldFormat is returned for a state below cluster.FormatOldest.
 var errOldFormat = errors.New("this node's cluster state is from a release before " + cluster.OldestRelease)
 
-// hasOldData reports whether this node's data directory is below cluster.FormatOldest. Unlike the
-// state's format, that is known before a leader has reached the node. A joining node has no data yet.
-func (m *member) hasOldData() bool {
-	return m.dataFormat.Load() < cluster.FormatOldest && !m.roster.saved.Load().Joining
+// dataFormat is the log format of this node's data directory. Unlike the state's format, it is known
+// before a leader has reached the node.
+type dataFormat struct {
+	dataDir   string
+	version   string // of this jacod
+	verifier  *verifier.Verifier
+	isJoining func() bool
+	logger    *slog.Logger
+
+	current atomic.Uint32
+}
+
+// load reads the format from the data directory.
+func (f *dataFormat) load() error {
+	stored, err := datadir.LoadFormat(f.dataDir, f.version)
+	f.current.Store(stored.Format)
+	return err
+}
+
+// raise implements consensus.Config.RaiseFormat. It raises the version of the trust store as well as the
+// format file. Release 0.1 does not read the format file, but it does check the trust store's version,
+// and so refuses to start its agent.
+func (f *dataFormat) raise(format uint32) error {
+	if f.current.Load() >= format {
+		return nil
+	}
+	if err := f.verifier.RaiseFormat(format); err != nil {
+		return err
+	}
+	if err := datadir.SaveFormat(f.dataDir, datadir.Format{Format: format, Jacod: f.version}); err != nil {
+		return err
+	}
+	f.current.Store(format)
+	f.logger.Info("upgraded the format of the data directory; older versions of jacod cannot use it",
+		"format", format, "jacod", f.version)
+	return nil
+}
+
+// isOld reports whether the data is below cluster.FormatOldest. A joining node has no data yet.
+func (f *dataFormat) isOld() bool {
+	return f.current.Load() < cluster.FormatOldest && !f.isJoining()
 }
 
 // oldDataText explains why a node with old data waits, and what to do.
-func (m *member) oldDataText() string {
+func (f *dataFormat) oldDataText() string {
 	return fmt.Sprintf("jacod %s does not run beside releases before %s, and the cluster's data is from such a release: "+
 		"install the package of jacod %[1]s on every node; "+
 		"until then, this node's containers keep running, but none are started or stopped",
-		m.config.Version, cluster.OldestRelease)
+		f.version, cluster.OldestRelease)
 }
 
 // raftProtocol returns the protocol for the raft connections that this node opens.
-func (m *member) raftProtocol() string {
-	if m.hasOldData() {
+func (f *dataFormat) raftProtocol() string {
+	if f.isOld() {
 		return identity.ProtocolRaftUpgrade()
 	}
 	return identity.ProtocolRaft
@@ -47,9 +89,9 @@ func (m *member) raftProtocol() string {
 
 // leaveOldFormat returns once the log has reached cluster.FormatOldest. A leader calls it before it
 // proposes anything else. It does not wait for the nodes that are down, or nothing would be scheduled.
-func (m *member) leaveOldFormat(ctx context.Context) error {
-	if state := m.state.Read(); state.Meta() != nil && state.Format() < cluster.FormatOldest {
-		return m.raftLog.ProposeAsLeader(ctx, &cluster.SetFormat{Format: cluster.FormatOldest})
+func leaveOldFormat(ctx context.Context, log *raftlog.Client) error {
+	if state := log.State.Read(); state.Meta() != nil && state.Format() < cluster.FormatOldest {
+		return log.ProposeAsLeader(ctx, &cluster.SetFormat{Format: cluster.FormatOldest})
 	}
-	return m.raftLog.WaitSupportedFormat(ctx) // init writes the first entries of a new cluster
+	return log.WaitSupportedFormat(ctx) // init writes the first entries of a new cluster
 }

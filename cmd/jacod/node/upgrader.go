@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -24,7 +26,10 @@ func (m *member) openUpgrader() {
 			return nil
 		},
 		Changed: m.verifier.Changed, Look: m.upgradeSituation, Problem: m.healthProblem,
-		Format: m.dataFormat.Load, Incompatible: m.uncompiledProblem,
+		Format: m.dataFormat.current.Load,
+		Incompatible: func() string {
+			return uncompilableProblem(m.config.Version, m.verifier.View(), m.state.Read())
+		},
 		Download: upgrade.DefaultDownloader(), Record: reporter{m}.Record, Beat: m.heartbeats.trigger,
 		Clock: m.clock, Logger: m.logger.With("component", "upgrade"),
 	})
@@ -85,11 +90,16 @@ func (m *member) healthProblem(context.Context) string {
 	return ""
 }
 
-// uncompiledProblem returns why this version cannot take over the revisions that run, or "".
-func (m *member) uncompiledProblem() string {
-	if err := m.verifier.CheckRunningRevisions(); err != nil {
-		return fmt.Sprintf("%v; correct the file, set upgrade.version to the version that runs, "+
-			"and then request %s again in another commit", err, m.config.Version)
+// uncompilableProblem returns why a version of jacod cannot take over the revisions that run, or "". The view may be nil.
+func uncompilableProblem(version string, view *verified.View, state *cluster.Snapshot) string {
+	if view == nil {
+		return ""
+	}
+	for _, u := range view.Uncompilable {
+		if u.Runs(state) {
+			return fmt.Sprintf("the new version cannot compile revision %s, which runs: %s; correct the file, set upgrade.version "+
+				"to the version that runs, and then request %s again in another commit", u.Revision.Short(), u.Reason, version)
+		}
 	}
 	return ""
 }
