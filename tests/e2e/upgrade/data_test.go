@@ -54,6 +54,7 @@ volumes:
 		return slices.ContainsFunc(st.Backups, isSavedState), fmt.Sprintf("%+v", st.Backups)
 	})
 	password := strings.TrimSpace(f.Named("n1").Jaco("bootstrap", "backup", "key", "nas"))
+	accepted := f.Head()
 	f.StopAll()
 	oldTarget := filepath.Join(t.TempDir(), "nas")
 	f.Check(os.CopyFS(oldTarget, os.DirFS(target)))
@@ -76,11 +77,12 @@ volumes:
 		t.Errorf("restored file = %q, %v; want \"written by the old release\"", got, err)
 	}
 
-	f.restoreState(oldTarget, password)
+	f.restoreState(oldTarget, password, accepted)
 }
 
-// restoreState deletes the cluster's data, and restores the state on n1 from a target directory.
-func (f *rolling) restoreState(target, password string) {
+// restoreState deletes the cluster's data, and restores the state on n1 from a target directory. The
+// restored cluster must have the given accepted commit.
+func (f *rolling) restoreState(target, password, accepted string) {
 	f.t.Helper()
 	n1 := f.Named("n1")
 	f.StopAll()
@@ -91,8 +93,8 @@ func (f *rolling) restoreState(target, password string) {
 	file := filepath.Join(f.t.TempDir(), "target.yaml")
 	f.Check(os.WriteFile(file, fmt.Appendf(nil, "path: %s\npassword: %q\n", target, password), 0o600))
 	n1.Jaco("bootstrap", "restore", "--target", file, "--yes")
-	f.Eventually(settleTime, "the restored cluster to accept the newest commit", func(st *status.Status) (bool, string) {
-		return st.Sync.Accepted == f.Head() && st.Cluster.Ready == 1, stage.Summary(st)
+	f.Eventually(settleTime, "the restored cluster to be ready", func(st *status.Status) (bool, string) {
+		return st.Sync.Accepted == accepted && st.Cluster.Ready == 1, stage.Summary(st)
 	}, n1)
 	n1.Jaco("audit", "verify", "--anchor", f.Anchor)
 }
