@@ -47,11 +47,11 @@ func TestClusterState(t *testing.T) {
 	if meta == nil || !meta.InitializedAt.Equal(epoch) {
 		t.Fatalf("meta %+v, want it initialized at the clock's time", meta)
 	}
-	if _, err := n.Propose(t.Context(), actor, init); !errors.Is(err, cluster.ErrExists) {
-		t.Errorf("second init: %v, want %v", err, cluster.ErrExists)
-	}
 	if _, err := n.Propose(t.Context(), actor, &cluster.SetFormat{Format: cluster.FormatNewest}); err != nil {
 		t.Fatal(err)
+	}
+	if _, err := n.Propose(t.Context(), actor, init); !errors.Is(err, cluster.ErrExists) {
+		t.Errorf("second init: %v, want %v", err, cluster.ErrExists)
 	}
 	if err := n.Snapshot(t.Context()); err != nil {
 		t.Fatal(err)

@@ -367,7 +367,13 @@ func (f *attackFixture) wantRefused(name string, step attackStep) {
 	f.t.Helper()
 	f.wantRootPending(name, step)
 	got := f.log.refused(f.id(step.Push))
+	_, changesTrust := step.Pending[signing.TrustUnit]
 	switch {
+	case step.Refused == nil && changesTrust && f.blocksSync(signing.TrustUnit):
+		if got == nil || got.Reason != signing.ReasonTrustPending {
+			f.t.Errorf("%s: the refusal is %+v, want %s", name, got, signing.ReasonTrustPending)
+		}
+		return
 	case step.Refused == nil && got == nil:
 		return
 	case step.Refused == nil:
@@ -398,10 +404,8 @@ func (f *attackFixture) wantRefused(name string, step attackStep) {
 func (f *attackFixture) wantRootPending(name string, step attackStep) {
 	f.t.Helper()
 	want := ""
-	for _, unit := range []string{signing.TrustUnit, signing.ReanchorUnit} {
-		if label, waits := step.Pending[unit]; waits && f.blocksSync(unit) {
-			want = unit + " " + label
-		}
+	if label, waits := step.Pending[signing.ReanchorUnit]; waits {
+		want = signing.ReanchorUnit + " " + label
 	}
 	recorded, got := f.leader.state.Read().Sync(), ""
 	if p := recorded.WaitsFor; p != nil {
