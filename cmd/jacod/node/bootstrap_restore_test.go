@@ -144,6 +144,7 @@ func TestRestoreRefuses(t *testing.T) {
 func TestRestoreChecksState(t *testing.T) {
 	m, stop := openStores(t, filepath.Join(unpackData(t), "data"))
 	defer stop()
+	check(t, leaveOldFormat(t.Context(), m.raftLog))
 	for name, c := range map[string]struct {
 		spoil func(directory string)
 		want  string // "" for no error

@@ -151,7 +151,7 @@ func TestDataOf813dd17(t *testing.T) {
 		// Newer versions add lists, the revision of each service, and the image of each replica.
 		codes := cmpopts.IgnoreTypes(status.Code(""))
 		added := cmp.Options{
-			cmpopts.EquateEmpty(), codes, cmpopts.IgnoreFields(status.Deployment{}, "Problems", "Outcome", "Subject", "RevisionAt"),
+			cmpopts.EquateEmpty(), codes, cmpopts.IgnoreFields(status.Deployment{}, "Problems", "Outcome", "Subject", "RevisionAt", "Rollback"),
 			cmpopts.IgnoreFields(status.Service{}, "Revision"), cmpopts.IgnoreFields(status.Replica{}, "Image", "Digest"),
 		}
 		for what, diff := range map[string]string{

@@ -73,7 +73,7 @@ func TestSkippedRelease(t *testing.T) {
 		f.installWithoutWaiting(present, upgraded)
 		f.Eventually(settleTime, "every node to report what to do", func(st *status.Status) (bool, string) {
 			n := stage.Node(st, upgraded.Name())
-			return n.State == cluster.NodeNotReady && strings.Contains(n.Reason, installAdvice), summary(st)
+			return n != nil && n.State == cluster.NodeNotReady && strings.Contains(n.Reason, installAdvice), summary(st)
 		})
 		if out := upgraded.Jaco("status"); !strings.Contains(strings.Join(strings.Fields(out), " "), installAdvice) {
 			t.Errorf("status does not say what to do:\n%s", out)

@@ -28,8 +28,8 @@ func TestUncompilableRevision(t *testing.T) {
 	f.Commit(map[string]string{"cluster.yaml": request})
 	f.Push()
 	f.Eventually(rolloutTimeout, "the trial to fail", func(st *status.Status) (bool, string) {
-		n := &st.Nodes[0]
-		return n.Version == old.version && strings.Contains(n.Reason, stage.Path("shop")), summary(st)
+		n := stage.Node(st, "n1")
+		return n != nil && n.Version == old.version && strings.Contains(n.Reason, stage.Path("shop")), summary(st)
 	})
 	t.Log(f.Any().Jaco("status", "nodes"))
 	if now := f.Started("shop"); !maps.Equal(now, running) {
