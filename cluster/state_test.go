@@ -248,7 +248,7 @@ func TestReadersAndSaveRunBesideApply(t *testing.T) {
 				default:
 				}
 				s := r.state.Read()
-				if n := uint64(len(s.Nodes())); n != s.Index()-1 {
+				if n := uint64(len(s.Nodes())); n != s.Index()-2 {
 					t.Errorf("%d nodes at index %d", n, s.Index())
 				}
 				if err := s.Save(&bytes.Buffer{}); err != nil {
@@ -257,7 +257,7 @@ func TestReadersAndSaveRunBesideApply(t *testing.T) {
 			}
 		})
 	}
-	// The state has two nodes at index 3, and each further entry adds one.
+	// The state has two nodes at index 4, and each further entry adds one.
 	for i := range 100 {
 		r.must(&UpdateNode{Node: testNode(fmt.Sprintf("node-x%d", i))})
 	}

@@ -78,9 +78,7 @@ func TestWarningAboutTag(t *testing.T) {
 	if got := c.WarningAboutTag("rollback/shop/1"); got != "" {
 		t.Errorf("got the warning of another tag: %s", got)
 	}
-	for _, c := range []Cluster{c, {Warnings: c.Warnings}} { // an older node sends only the texts
-		if c.WarningAboutTag("rollback/shop/10") == "" {
-			t.Errorf("found no warning in %+v", c)
-		}
+	if c.WarningAboutTag("rollback/shop/10") == "" {
+		t.Errorf("found no warning in %+v", c)
 	}
 }

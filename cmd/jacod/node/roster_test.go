@@ -64,6 +64,9 @@ func TestKnownMembers(t *testing.T) {
 func TestCatchUpUsesLatestIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
+		for i, command := range atNewestFormat([]cluster.Command{guardGenesis()}) {
+			check(t, state.Apply(uint64(i+1), encoded(t, command)).Err)
+		}
 		c := newCatchUp()
 		guard := &stateGuard{state: state, views: emptyViews{}, halted: func() error { return nil },
 			follows: func(*cluster.Snapshot) error { return nil }}

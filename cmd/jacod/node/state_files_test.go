@@ -15,6 +15,7 @@ import (
 func TestStateBackupIsUntrusted(t *testing.T) {
 	m, stop := openStores(t, filepath.Join(unpackData(t), "data"))
 	defer stop()
+	check(t, leaveOldFormat(t.Context(), m.raftLog))
 	for _, part := range []string{datadir.TrustDirectory, datadir.IdentityDirectory, datadir.AuditDirectory, stateFile, aboutFile} {
 		directory, outside := t.TempDir(), filepath.Join(t.TempDir(), "outside")
 		rig.Must[int](t)(m.writeState(t.Context(), directory))

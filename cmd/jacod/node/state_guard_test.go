@@ -212,54 +212,58 @@ func TestBadStateStopsNoContainer(t *testing.T) {
 	}{
 		{"a sound state without the replica", func(r *guardRig) {
 			r.apply(guardGenesis())
-			r.member.catchUp.setTarget(1)
+			r.member.catchUp.setTarget(2)
 		}, nil, true},
 		{"half of the log could be read", func(r *guardRig) {
 			r.halted.Store(&broken)
 			r.apply(guardGenesis())
-			r.member.catchUp.setTarget(1)
+			r.member.catchUp.setTarget(2)
 		}, nil, false},
 		{"the log is empty", func(r *guardRig) { r.member.catchUp.setTarget(0) }, nil, false},
 		{"the state is another cluster's", func(r *guardRig) {
 			r.foreign.Store(&broken)
 			r.apply(guardGenesis())
-			r.member.catchUp.setTarget(1)
+			r.member.catchUp.setTarget(2)
 		}, nil, false},
 		{"the log has not come whole", func(r *guardRig) {
 			r.apply(guardGenesis())
-			r.member.catchUp.setTarget(2)
+			r.member.catchUp.setTarget(3)
+		}, nil, false},
+		{"the log has an old format", func(r *guardRig) {
+			r.member.state.Apply(1, encoded(r.t, guardGenesis()))
+			r.member.catchUp.setTarget(1)
 		}, nil, false},
 		{"no leader was heard", func(r *guardRig) { r.apply(guardGenesis()) }, nil, false},
 		{"it halts while it runs", func(r *guardRig) {
 			r.apply(guardGenesis(), r.assign())
-			r.member.catchUp.setTarget(2)
+			r.member.catchUp.setTarget(3)
 		}, func(r *guardRig) {
 			r.halted.Store(&broken)
 			r.replace(guardGenesis(), event(), event(), event())
 		}, false},
 		{"another cluster's state comes while it runs", func(r *guardRig) {
 			r.apply(guardGenesis(), r.assign())
-			r.member.catchUp.setTarget(2)
+			r.member.catchUp.setTarget(3)
 		}, func(r *guardRig) {
 			r.foreign.Store(&broken)
 			r.replace(guardGenesis(), event(), event(), event())
 		}, false},
 		{"the state goes back and comes again", func(r *guardRig) {
 			r.apply(guardGenesis(), r.assign())
-			r.member.catchUp.setTarget(2)
+			r.member.catchUp.setTarget(3)
 		}, func(r *guardRig) {
 			r.replace(guardGenesis())
 			wait.Sleep(r.t.Context(), edgestate.RestoredAfter/2)
-			r.index = 1
+			r.index = 2
 			r.apply(r.assign())
 		}, false},
 		{"the cluster was restored", func(r *guardRig) {
 			r.apply(guardGenesis(), r.assign())
-			r.member.catchUp.setTarget(2)
+			r.member.catchUp.setTarget(3)
 		}, func(r *guardRig) { r.replace(guardGenesis()) }, true},
 		{"a newer state without the replica comes while it runs", func(r *guardRig) {
 			r.apply(guardGenesis(), r.assign())
-			r.member.catchUp.setTarget(2)
+			r.member.catchUp.setTarget(3)
 		}, func(r *guardRig) { r.replace(guardGenesis(), event(), event(), event()) }, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -345,10 +349,10 @@ func TestEdgeFollowsRestoredCluster(t *testing.T) {
 				t.Errorf("the edge follows the state of entry %d, want %d", at, index)
 			}
 		}
-		wantLook(time.Second, 2)
+		wantLook(time.Second, 3)
 		r.replace(guardGenesis())
-		wantLook(edgestate.RestoredAfter/2, 2)
-		wantLook(edgestate.RestoredAfter, 1)
+		wantLook(edgestate.RestoredAfter/2, 3)
+		wantLook(edgestate.RestoredAfter, 2)
 		cancel()
 		check(t, <-ended)
 	})

@@ -15,6 +15,7 @@ import (
 func TestRestoreTakesNewestState(t *testing.T) {
 	m, stop := openStores(t, filepath.Join(unpackData(t), "data"))
 	defer stop()
+	check(t, leaveOldFormat(t.Context(), m.raftLog))
 	for name, test := range map[string]struct {
 		change func(*savedState)
 		taken  bool
