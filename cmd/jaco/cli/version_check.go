@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
@@ -24,13 +24,13 @@ var errOldNode = errors.New("this jaco needs jacod " + cluster.OldestRelease + "
 func newVersionCheck(root *cobra.Command) func(nodeVersion string) error {
 	var once sync.Once
 	return func(nodeVersion string) error {
-		if isTooOld(nodeVersion) {
+		if nodeVersion == "" || status.IsTooOld(nodeVersion) { // an old node omits the version from its position
 			running := cmp.Or(terminal.Sanitize(nodeVersion), "an older version")
 			return WithHint(fmt.Errorf("the node runs %s, but %w", running, errOldNode),
 				"Install the current package on every node, or use the jaco of the node's release.")
 		}
-		own := releaseOf(root.Version)
-		if own == nil || slices.Compare(own, releaseOf(nodeVersion)) >= 0 {
+		own := status.ReleaseOf(root.Version)
+		if own == nil || slices.Compare(own, status.ReleaseOf(nodeVersion)) >= 0 {
 			return nil
 		}
 		once.Do(func() {
@@ -40,21 +40,4 @@ func newVersionCheck(root *cobra.Command) func(nodeVersion string) error {
 		})
 		return nil
 	}
-}
-
-// isTooOld reports whether a node is older than cluster.OldestRelease. Such a node omits the version from its position.
-func isTooOld(nodeVersion string) bool {
-	release := releaseOf(nodeVersion)
-	return nodeVersion == "" || release != nil && slices.Compare(release, releaseOf(cluster.OldestRelease)) < 0
-}
-
-// releaseOf returns the major and minor numbers of a version, or nil for a development build without a release tag.
-// Patch releases add no fields, so their number does not matter.
-func releaseOf(version string) []int {
-	var major, minor int
-	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d", &major, &minor)
-	if err != nil || major+minor == 0 {
-		return nil
-	}
-	return []int{major, minor}
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"sync"
 )
 
 // catchUp tracks whether this node's state holds all entries that were committed when the node started. Until it does,
@@ -9,10 +10,11 @@ import (
 type catchUp struct {
 	index   chan uint64   // holds the latest target until run receives it
 	current chan struct{} // closed once the state has caught up
+	forEdge chan struct{} // like current, but also closed if the state has an old format
 }
 
 func newCatchUp() *catchUp {
-	return &catchUp{index: make(chan uint64, 1), current: make(chan struct{})}
+	return &catchUp{index: make(chan uint64, 1), current: make(chan struct{}), forEdge: make(chan struct{})}
 }
 
 // setTarget sets the raft index that the state must reach, without blocking. A follower receives the index from the
@@ -35,13 +37,17 @@ func (c *catchUp) setTarget(index uint64) {
 // run closes c.current once the state is safe to act on and has reached the target.
 func (c *catchUp) run(ctx context.Context, guard *stateGuard) error {
 	index, known := uint64(0), false
+	releaseEdge := sync.OnceFunc(func() { close(c.forEdge) })
 	for {
 		state, views := guard.state.Changed(), guard.views.Changed()
 		snapshot := guard.state.Read()
-		if known && snapshot.Index() >= index && guard.problem(snapshot) == nil {
-			guard.read()
-			close(c.current)
-			return nil
+		if known && snapshot.Index() >= index && guard.edgeProblem(snapshot) == nil {
+			releaseEdge()
+			if guard.problem(snapshot) == nil {
+				guard.read()
+				close(c.current)
+				return nil
+			}
 		}
 		select {
 		case <-ctx.Done():

@@ -32,7 +32,7 @@ func (m *member) openFeed() error {
 func (m *member) feedDeps() edgefeed.Deps {
 	var cache edgestate.Cache // the feed calls Build from one goroutine
 	return edgefeed.Deps{
-		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.catchUp.current, Alone: m.isolation.first,
+		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.catchUp.forEdge, Alone: m.isolation.first,
 		Changed: func() (state, view <-chan struct{}) { return m.state.Changed(), guardedViews{m.guard}.Changed() },
 		Index:   func() uint64 { return m.state.Read().Index() },
 		Claim: func() uint64 {
@@ -43,7 +43,7 @@ func (m *member) feedDeps() edgefeed.Deps {
 		},
 		Build: func(overlay []cluster.ReplicaReport, before *edgestate.State) (edgestate.State, bool) {
 			snapshot := m.state.Read()
-			if m.guard.problem(snapshot) != nil {
+			if m.guard.edgeProblem(snapshot) != nil {
 				return edgestate.State{}, false
 			}
 			state, known := cache.Build(snapshot, m.guard.views.View(), m.info.Node, overlay, before)

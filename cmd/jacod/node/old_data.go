@@ -18,7 +18,7 @@ import (
 // passes one gate, so that the remaining code can ignore the older formats:
 //
 //   - cluster.State.Permits refuses every command except SetFormat.
-//   - stateGuard keeps the agent, the edge's feed and the scheduler from changing anything.
+//   - stateGuard keeps the agent and the scheduler from changing anything. Only the edge follows the state.
 //   - The node gets no vote from an older release; see identity.ProtocolRaftUpgrade.
 //   - A leader first raises the log to cluster.FormatOldest.
 //

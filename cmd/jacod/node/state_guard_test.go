@@ -325,7 +325,7 @@ func TestEdgeFollowsRestoredCluster(t *testing.T) {
 		m := r.member
 		m.clock, m.logger, m.info.Node = time.Now, slog.New(slog.DiscardHandler), "n1"
 		m.addresses = address.NewKeeper(address.Deps{Node: m.info.Node, Saved: m.roster.saved.Load})
-		close(m.catchUp.current)
+		close(m.catchUp.forEdge)
 		deps := m.feedDeps()
 		deps.Dial = func(ctx context.Context, _ string) (edgefeed.Stream, error) { return &quietEdge{ctx: ctx}, nil }
 		var built atomic.Uint64

@@ -67,6 +67,7 @@ func (c *Choice) Begin(installed string) {
 	switch {
 	case since && !older(installed, c.Asked):
 		c.Version, c.Before, c.Trial, c.Overruled = "", "", nil, true
+		c.GivenUp = nil
 	case c.Trial != nil && c.Trial.Starts >= maxStarts:
 		c.GiveUp(fmt.Sprintf("the new version exited %d times during its trial: %s", c.Trial.Starts, cmp.Or(c.Trial.Problem, "see the node's log")))
 	case c.Trial != nil:

@@ -31,6 +31,19 @@ func TestOlder(t *testing.T) {
 }
 
 // TestPackages starts with v1 installed and v2 selected, and then installs various packages.
+func TestPackageEndsAFailedUpgrade(t *testing.T) {
+	var c Choice
+	c.Ask("v2.0.0", "v1.0.0")
+	c.Try("v2.0.0", "")
+	c.GiveUp("install the package instead")
+	if c.Begin("v1.0.0"); c.GivenUp == nil {
+		t.Errorf("a restart ends the failure: %+v", c)
+	}
+	if c.Begin("v2.0.0"); c.GivenUp != nil || !c.done("v2.0.0") {
+		t.Errorf("with the package: %+v", c)
+	}
+}
+
 func TestPackages(t *testing.T) {
 	for _, test := range []struct {
 		installed, runs string // "" means the installed binary

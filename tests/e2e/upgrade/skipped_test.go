@@ -1,8 +1,10 @@
 package upgrade
 
 import (
+	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"runtime"
 	"strings"
@@ -79,17 +81,17 @@ func TestSkippedRelease(t *testing.T) {
 			t.Errorf("status does not say what to do:\n%s", out)
 		}
 		f.holdElections(upgraded, old)
-		f.Commit(web("blog", "1", 2))
-		f.Push()
-		f.waitForService("blog", status.AxisSynced, "1")
+		f.deployRouteBeside(upgraded)
 
 		for _, m := range f.Members() {
 			if m.Name() != upgraded.Name() {
 				f.installWithoutWaiting(present, m)
 			}
 		}
-		f.waitUntilAllServe(present)
-		f.Deploy(web("blog", "2", 3))
+		f.Eventually(settleTime, "all nodes to be upgraded", func(st *status.Status) (bool, string) {
+			return isUpgraded(st, present.version, ""), summary(st)
+		})
+		f.Deploy(web("blog", "2", 3)) // also fails if the failed trial is still reported
 	})
 	f.Any().Jaco("audit", "verify", "--anchor", f.Anchor)
 }
@@ -103,10 +105,8 @@ func (f *rolling) failUpgradeByCommit(old, present release) {
 	f.Push()
 	f.Any().Jaco("status", "--wait", "shop") // triggers a fetch
 	f.Eventually(rolloutTimeout, "the trial to fail", func(st *status.Status) (bool, string) {
-		return upgraded(st, old.version, installAdvice), summary(st)
+		return isUpgraded(st, old.version, installAdvice), summary(st)
 	})
-	f.Deploy(map[string]string{"cluster.yaml": "{}\n"})
-	f.waitUntilAllServe(old)
 }
 
 // installWithoutWaiting installs a release on m, and does not wait for the node to become ready.
@@ -130,7 +130,8 @@ func (f *rolling) holdElections(upgraded stage.Member, old release) {
 		stage.Pass(f.t, 3*time.Second) // longer than an election
 		f.Start(leader)
 		f.Eventually(settleTime, leader.Name()+" to be ready again", func(st *status.Status) (bool, string) {
-			return st.Cluster.Leader != "" && serves(st, leader.Name(), old), summary(st)
+			n := stage.Node(st, leader.Name())
+			return st.Cluster.Leader != "" && n != nil && n.State == cluster.NodeReady, summary(st)
 		})
 	}
 	for _, m := range f.Members() {
@@ -138,6 +139,21 @@ func (f *rolling) holdElections(upgraded stage.Member, old release) {
 			f.t.Errorf("%s has log format %d, want %d", m.Name(), now.Format, before.Format)
 		}
 	}
+}
+
+// deployRouteBeside deploys a service with a route while a node waits with old data. That node must serve the route.
+func (f *rolling) deployRouteBeside(waiting stage.Member) {
+	f.t.Helper()
+	const host = "blog.example.com"
+	files := web("blog", "1", 2)
+	files["deployments/blog/jaco.yaml"] = "routes:\n  - {domain: " + host + ", tls: off, service: web, port: 8080}\n"
+	f.Commit(files)
+	f.Push()
+	f.waitForService("blog", status.AxisSynced, "1")
+	rig.Eventually(f.t, settleTime, waiting.Name()+" to serve the new route", func(ctx context.Context) (bool, string) {
+		code, _, err := get(ctx, f.Rig.LAN.NetNS, waiting.Node, host)
+		return code == http.StatusOK, fmt.Sprint(code, err)
+	}, f)
 }
 
 // web returns the compose file of a deployment with one service.

@@ -81,7 +81,7 @@ func TestUpgrade(t *testing.T) {
 			t.Errorf("--wait returned while node %s runs %s", n.Name, n.Version)
 		}
 	}
-	c.Eventually(upgradeTime, "all nodes to run v1.1.0", func(st *status.Status) (bool, string) { return upgraded(st, "v1.1.0", ""), summary(st) })
+	c.Eventually(upgradeTime, "all nodes to run v1.1.0", func(st *status.Status) (bool, string) { return isUpgraded(st, "v1.1.0", ""), summary(st) })
 	for _, m := range c.Members() {
 		if !strings.Contains(m.Tail(wholeLog), `msg="connected to the edge process" component=feed version=v1.1.0`) {
 			t.Errorf("the edge on %s was not upgraded", m.Name())
@@ -93,7 +93,7 @@ func TestUpgrade(t *testing.T) {
 	c.Any().Jaco("status", "--wait", "shop") // triggers a fetch
 	c.Eventually(upgradeTime, "the upgrade to v1.2.0 to be abandoned", func(st *status.Status) (bool, string) {
 		restart(t, c)
-		return upgraded(st, "v1.1.0", "jacod v1.2.0 failed and was rolled back"), summary(st)
+		return isUpgraded(st, "v1.1.0", "jacod v1.2.0 failed and was rolled back"), summary(st)
 	})
 	if out := c.Any().JacoFails(3, "status", "--wait"); !strings.Contains(out, "jacod v1.2.0 failed and was rolled back") {
 		t.Errorf("--wait does not report the abandoned upgrade:\n%s", out)
@@ -130,9 +130,9 @@ func restart(t *testing.T, c *stage.Cluster) {
 	}
 }
 
-// upgraded reports whether all three nodes are ready on version and past their trial period. Unless
+// isUpgraded reports whether all three nodes are ready on version and past their trial period. Unless
 // reason is empty, exactly one node must also report it.
-func upgraded(st *status.Status, version, reason string) bool {
+func isUpgraded(st *status.Status, version, reason string) bool {
 	told := 0
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
