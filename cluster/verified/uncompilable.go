@@ -16,9 +16,10 @@ type UncompilableRevision struct {
 	Reason   string // includes file:line
 }
 
-// Runs reports whether the revision is the newest, or has a replica that has not ended.
-func (u UncompilableRevision) Runs(state *cluster.Snapshot) bool {
+// Runs reports whether the revision is the newest, or has a live replica whose spec is in no other revision of the view.
+func (u UncompilableRevision) Runs(state *cluster.Snapshot, view *View) bool {
 	return u.IsNewest || slices.ContainsFunc(state.ReplicasOf(u.Unit), func(r cluster.Replica) bool {
-		return r.Revision == u.Revision && !r.Phase.Final()
+		spec, _ := view.Spec(r.Deployment, r.Service, r.SpecHash)
+		return r.Revision == u.Revision && !r.Phase.Final() && spec == nil
 	})
 }

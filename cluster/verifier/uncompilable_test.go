@@ -36,7 +36,7 @@ func TestUncompilableRevisions(t *testing.T) {
 		if len(found) != 1 || !strings.Contains(found[0].Reason, "deployments/shop/compose.yaml:1") {
 			t.Fatalf("%s: %+v, want one revision with the file and the line", when, found)
 		}
-		if got := found[0].Runs(b.state.Read()); got != want {
+		if got := found[0].Runs(b.state.Read(), b.View()); got != want {
 			t.Errorf("%s: the revision runs: %t", when, got)
 		}
 	}
@@ -45,6 +45,14 @@ func TestUncompilableRevisions(t *testing.T) {
 
 	restartWith(UnitRecord{Active: shop.Active, Previous: &accepted})
 	wantRunning("after the revision was replaced", false)
+	corrected := clustertest.Replica(2, 2)
+	corrected.Node = b.state.Read().Nodes()[0].Name
+	corrected.Revision = invalid
+	corrected.Service = "web"
+	corrected.SpecHash = b.View().Deployments["shop"].Desired.Service("web").SpecHash
+	b.apply(b.now, &cluster.ApplyPlan{Create: []cluster.Replica{corrected}})
+	wantRunning("while the newest revision has the spec of its replica", false)
+
 	replica := clustertest.Replica(1, 1)
 	replica.Node = b.state.Read().Nodes()[0].Name
 	replica.Revision = invalid

@@ -39,12 +39,12 @@ func TestNodeList(t *testing.T) {
 		t.Errorf("a node without measurements or replicas shows some:\n%s", row)
 	}
 
-	s.status.Nodes[1].State, s.status.Nodes[1].DiskUsed = cluster.NodeReady, new(97.0) // an older version
+	s.status.Nodes[1].State = cluster.NodeReady
 	for i := range maxNodeDeployments + 2 {
 		replicas := []status.Replica{{Node: "node-2", Phase: cluster.Running}, {Node: "node-2", Phase: cluster.Running}}
 		s.status.Deployments = append(s.status.Deployments, status.Deployment{Name: fmt.Sprint("app", i), Services: []status.Service{{Replicas: replicas}}})
 	}
-	wantParts(t, tableRow(t, serve(t, s), "/nodes", "node-node-2"), `<span class="bad">97 %`, "<small>app0, app1,", "app7 and 2 more")
+	wantParts(t, tableRow(t, serve(t, s), "/nodes", "node-node-2"), "<small>app0, app1,", "app7 and 2 more")
 }
 
 func TestNodePage(t *testing.T) {

@@ -96,7 +96,7 @@ func uncompilableProblem(version string, view *verified.View, state *cluster.Sna
 		return ""
 	}
 	for _, u := range view.Uncompilable {
-		if u.Runs(state) {
+		if u.Runs(state, view) {
 			return fmt.Sprintf("the new version cannot compile revision %s, which runs: %s; correct the file, set upgrade.version "+
 				"to the version that runs, and then request %s again in another commit", u.Revision.Short(), u.Reason, version)
 		}

@@ -97,6 +97,7 @@ func (f *rolling) restoreState(target, password, accepted string) {
 		return st.Sync.Accepted == accepted && st.Cluster.Ready == 1, stage.Summary(st)
 	}, n1)
 	n1.Jaco("audit", "verify", "--anchor", f.Anchor)
+	f.StopAll() // no backup may be written while the test removes the target
 }
 
 // backUp writes a file into the volume, and waits for a verified backup that contains it.
