@@ -212,7 +212,11 @@ func TestMisdated(t *testing.T) {
 		if test.commit.IsZero() {
 			test.commit = leader.Record().Position.Commit
 		}
-		others := map[string]liveness.LastHeartbeat{"n2": {Heartbeat: liveness.Heartbeat{Claim: test.claim, Commit: test.commit, Refusal: test.said}}}
+		heartbeat := liveness.Heartbeat{Claim: test.claim, Commit: test.commit}
+		if reason, detail, isRefused := strings.Cut(test.said, ": "); isRefused {
+			heartbeat.SetRefusal(&signing.Refusal{Reason: signing.Reason(reason), Detail: detail})
+		}
+		others := map[string]liveness.LastHeartbeat{"n2": {Heartbeat: heartbeat}}
 		if got := leader.Misdated(func() map[string]liveness.LastHeartbeat { return others }); got != test.want {
 			t.Errorf("%s: %t", name, got)
 		}

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
@@ -76,6 +77,12 @@ func TestRestoreAfterRename(t *testing.T) {
 			record := cluster.Backup{Deployment: owner.Deployment, Volume: owner.Volume, Target: "main", Began: noon, Ended: noon, Saved: saved.At}
 			record.SetEntries([]cluster.BackupEntry{saved.Entry(owner, "")}, noon)
 			apply(&cluster.ReportBackup{Node: "n1", DockerName: test.live, Backup: record})
+			current := cluster.DataName{Deployment: "shop", Volume: "data"}
+			apply(&cluster.ReportBackupList{
+				Node: "n1", Name: current, DockerName: test.live, Target: "main",
+				Listing: cluster.BackupListing{At: noon.Add(time.Minute)},
+				Entries: []cluster.BackupEntry{saved.Entry(current, "")},
+			})
 
 			wantFound := func(f *restoreFixture) {
 				t.Helper()
