@@ -79,7 +79,7 @@ func (p *preparer) restoreVolume(ctx context.Context, s *Start, v *Volume, recor
 	if err != nil {
 		return nil, restoreError(ctx, name, err)
 	}
-	if err := p.recordChoice(ctx, s, record, saved); err != nil {
+	if err := p.recordChoice(ctx, record, saved); err != nil {
 		return nil, fmt.Errorf("record the backup for volume %s in the cluster: %w", name, err)
 	}
 	source := "the backup of " + saved.At.UTC().Format(time.RFC3339)

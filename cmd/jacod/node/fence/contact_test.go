@@ -96,7 +96,7 @@ func TestContactIsCurrent(t *testing.T) {
 	apply(&cluster.InitCluster{Meta: cluster.Meta{ID: "0123456789abcdef", Name: "test", CA: []byte("x"), Repo: cluster.Repo{URL: "/srv/x.git", Branch: "main", Owner: "n1"}, Anchor: [20]byte{1}}, Node: node})
 	apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	want("no leader has heard it", false)
-	c.confirmed, c.index = true, 2
+	c.confirmed, c.index = true, 3
 	want("its state is behind", false)
 	node.State = cluster.NodeDown
 	apply(&cluster.UpdateNode{Node: node})

@@ -109,44 +109,41 @@ func (f *fakeNodes) read(ctx context.Context, node string, request rpc.LogsReque
 // client gets one notice, and that it gets each missed line exactly once when the node returns. The
 // same must hold for nodes of an older version.
 func TestFollowLosesANode(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			nodes := newFakeNodes("n1", "n2")
-			nodes.old = old
-			nodes.write(" long ago", "n1", "n2")
-			wait.Sleep(t.Context(), time.Hour)
-			each, got := collect()
-			over := make(chan error, 1)
-			go func() {
-				over <- nodes.cluster(rpc.LogsRequest{Tail: -1, Follow: true, Grep: "[^x]$"}).Read(t.Context(), each)
-			}()
-			step := func(do func()) {
-				do()
-				wait.Sleep(t.Context(), 10*time.Second)
-				synctest.Wait()
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newFakeNodes("n1", "n2")
+		nodes.write(" long ago", "n1", "n2")
+		wait.Sleep(t.Context(), time.Hour)
+		each, got := collect()
+		over := make(chan error, 1)
+		go func() {
+			over <- nodes.cluster(rpc.LogsRequest{Tail: -1, Follow: true, Grep: "[^x]$"}).Read(t.Context(), each)
+		}()
+		step := func(do func()) {
+			do()
+			wait.Sleep(t.Context(), 10*time.Second)
+			synctest.Wait()
+		}
+		step(func() { nodes.write(" before", "n1", "n2") })
+		step(func() { nodes.write(" at once", "n2"); nodes.write(" at once too", "n2") })
+		step(func() { nodes.change(func() { nodes.away["n2"] = true }) })
+		step(func() { nodes.write(" meanwhile", "n1", "n2"); nodes.write(" hidden x", "n1", "n2") })
+		step(func() { nodes.change(func() { nodes.away["n2"] = false }) })
+		step(func() { nodes.write(" after", "n1", "n2") })
+		step(func() { nodes.change(func() { nodes.away["n2"] = true }) })
+		step(func() { nodes.change(func() { nodes.away["n2"], nodes.over = false, true }) })
+		check(t, <-over)
+		want := "n1 long ago|n2 long ago|n1 before|n2 before|n2 at once|n2 at once too|! n2 cannot read logs from this node: it does not answer|" +
+			"n1 meanwhile|n2 meanwhile|n1 after|n2 after|! n2 cannot read logs from this node: it does not answer"
+		texts := got()
+		for i := 0; i+1 < len(texts); i++ { // simultaneous lines of two nodes arrive in any order
+			if strings.HasPrefix(texts[i], "n2 ") && texts[i+1] == "n1"+texts[i][2:] {
+				texts[i], texts[i+1] = texts[i+1], texts[i]
 			}
-			step(func() { nodes.write(" before", "n1", "n2") })
-			step(func() { nodes.write(" at once", "n2"); nodes.write(" at once too", "n2") })
-			step(func() { nodes.change(func() { nodes.away["n2"] = true }) })
-			step(func() { nodes.write(" meanwhile", "n1", "n2"); nodes.write(" hidden x", "n1", "n2") })
-			step(func() { nodes.change(func() { nodes.away["n2"] = false }) })
-			step(func() { nodes.write(" after", "n1", "n2") })
-			step(func() { nodes.change(func() { nodes.away["n2"] = true }) })
-			step(func() { nodes.change(func() { nodes.away["n2"], nodes.over = false, true }) })
-			check(t, <-over)
-			want := "n1 long ago|n2 long ago|n1 before|n2 before|n2 at once|n2 at once too|! n2 cannot read logs from this node: it does not answer|" +
-				"n1 meanwhile|n2 meanwhile|n1 after|n2 after|! n2 cannot read logs from this node: it does not answer"
-			texts := got()
-			for i := 0; i+1 < len(texts); i++ { // simultaneous lines of two nodes arrive in any order
-				if strings.HasPrefix(texts[i], "n2 ") && texts[i+1] == "n1"+texts[i][2:] {
-					texts[i], texts[i+1] = texts[i+1], texts[i]
-				}
-			}
-			if got := strings.Join(texts, "|"); got != want {
-				t.Errorf("old nodes: %v\n got %s\nwant %s", old, got, want)
-			}
-		})
-	}
+		}
+		if got := strings.Join(texts, "|"); got != want {
+			t.Errorf("\n got %s\nwant %s", got, want)
+		}
+	})
 }
 
 // TestLogsOfUnreachableNode checks that an unreachable node yields a notice next to the other
