@@ -22,7 +22,6 @@ type fakeNodes struct {
 	lines   map[string][]rpc.LogLine
 	away    map[string]bool
 	over    bool
-	old     bool // the nodes ignore From and Grep, like older versions
 	changed chan struct{}
 }
 
@@ -72,9 +71,6 @@ func (f *fakeNodes) cluster(request rpc.LogsRequest) *ClusterReader {
 
 func (f *fakeNodes) read(ctx context.Context, node string, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	since := sinceOf(request, node)
-	if f.old {
-		since, request.Grep = request.Since, ""
-	}
 	match, err := request.Matcher()
 	if err != nil {
 		return err
