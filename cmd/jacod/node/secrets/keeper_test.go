@@ -27,9 +27,8 @@ func TestClusterSecretsStayOnVoters(t *testing.T) {
 	voter, worker := s.one, s.two
 	before, err := voter.TargetPasswords(t.Context(), &desired.BackupTarget{})
 	check(t, err)
-	key, err := NewPeerService(s.one, nil).UnitKey(t.Context(), "n2", identity.ClusterUnit)
+	key, err := voter.DeriveUnitKey(identity.ClusterUnit)
 	check(t, err)
-	s.two.Units.known[identity.ClusterUnit] = key
 
 	encrypt := func(secret string) string {
 		encrypted, err := stage.Encrypt(key.Recipient(), []byte(secret))
@@ -38,7 +37,7 @@ func TestClusterSecretsStayOnVoters(t *testing.T) {
 	}
 	target := &desired.BackupTarget{Name: "nas", Password: encrypt("new"), PreviousPasswords: []string{encrypt("old"), encrypt("new")}}
 	if got, err := voter.TargetPasswords(t.Context(), target); !slices.Equal(got, []string{"new", "old", before[0]}) {
-		t.Errorf("the voter has the passwords %q (error %v), want new, old and the default from before the upgrade", got, err)
+		t.Errorf("the voter has the passwords %q (error %v), want new, old and the default", got, err)
 	}
 	if _, err := voter.TargetPasswords(t.Context(), &desired.BackupTarget{Password: encrypt("")}); !errors.Is(err, errEmptyPassword) {
 		t.Errorf("an empty password: error %v, want errEmptyPassword", err)
@@ -51,9 +50,6 @@ func TestClusterSecretsStayOnVoters(t *testing.T) {
 	}
 	if _, err := worker.RepositoryPasswords(t.Context(), target, cluster.StateBackup, true); !errors.Is(err, backupstore.ErrVotersOnly) {
 		t.Errorf("the password of the cluster's state on the non-voter: error %v, want errVotersOnly", err)
-	}
-	if s.two.Units.known[identity.ClusterUnit] != nil {
-		t.Error("the non-voter still has the identity of cluster.yaml from before the upgrade")
 	}
 }
 

@@ -83,13 +83,10 @@ func TestUnitKeyRequiresReplica(t *testing.T) {
 	if err != nil || key.Recipient() != recipient.Key {
 		t.Errorf("the key of %v, the recipient %+v, %v", key, recipient, err)
 	}
-	for _, asked := range []struct{ node, unit string }{{"n1", "shop"}, {"n3", "shop"}, {"n2", "blog"}} {
+	for _, asked := range []struct{ node, unit string }{{"n1", "shop"}, {"n3", "shop"}, {"n2", "blog"}, {"n2", identity.ClusterUnit}} {
 		if key, err := voter.UnitKey(t.Context(), asked.node, asked.unit); key != nil || !errors.Is(err, rpc.ErrForbidden) {
 			t.Errorf("%s got the key of %s: %v", asked.node, asked.unit, err)
 		}
-	}
-	if _, err := voter.UnitKey(t.Context(), "n2", identity.ClusterUnit); err != nil {
-		t.Errorf("the cluster's for a member: %v", err)
 	}
 	if key, err := other.UnitKey(t.Context(), "n2", "shop"); key != nil || !errors.Is(err, rpc.ErrNotFound) {
 		t.Errorf("a non-voter: %v, %v", key, err)
