@@ -44,11 +44,13 @@ func TestRestoreAfterRename(t *testing.T) {
 		saved, live   string // the Docker volume in the backup, and the Docker volume in use
 		backedUpAgain bool   // the volume has a record under its new name
 		omitsVolume   bool
+		isUnlisted    bool // the backup is of another Docker volume, so a loss of the data gets no advice
 	}{
 		"imported":                  {settings: imported, former: "shop/old", saved: "shop_old", live: "shop_old"},
 		"imported, backed up again": {settings: imported, former: "shop/old", saved: "shop_old", live: "shop_old", backedUpAgain: true},
 		"imported, then split":      {settings: imported, former: "store/data", saved: "shop_old", live: "shop_old"},
-		"imported, then restored":   {settings: "    x-jaco-from: shop/old.latest\n", former: "shop/old", saved: "shop_old", live: "jaco_shop_old.latest"},
+		"imported, then restored": {settings: "    x-jaco-from: shop/old.latest\n", former: "shop/old", saved: "shop_old", live: "jaco_shop_old.latest",
+			isUnlisted: true},
 		"restored host path": {settings: "    x-jaco-from: shop/host-srv.latest\n", former: "shop/host-srv", saved: "jaco_shop_host-srv",
 			live: "jaco_shop_host-srv.latest"},
 		"renamed deployment": {settings: "    x-jaco-from: store/data\n", former: "store/data", saved: "jaco_store_data", live: "jaco_store_data"},
@@ -77,12 +79,6 @@ func TestRestoreAfterRename(t *testing.T) {
 			record := cluster.Backup{Deployment: owner.Deployment, Volume: owner.Volume, Target: "main", Began: noon, Ended: noon, Saved: saved.At}
 			record.SetEntries([]cluster.BackupEntry{saved.Entry(owner, "")}, noon)
 			apply(&cluster.ReportBackup{Node: "n1", DockerName: test.live, Backup: record})
-			current := cluster.DataName{Deployment: "shop", Volume: "data"}
-			apply(&cluster.ReportBackupList{
-				Node: "n1", Name: current, DockerName: test.live, Target: "main",
-				Listing: cluster.BackupListing{At: noon.Add(time.Minute)},
-				Entries: []cluster.BackupEntry{saved.Entry(current, "")},
-			})
 
 			wantFound := func(f *restoreFixture) {
 				t.Helper()
@@ -102,6 +98,7 @@ func TestRestoreAfterRename(t *testing.T) {
 				}
 			}
 			f := newRestoreFixture(t, "", map[string]string{"compose.yaml": strings.Replace(restoreCompose, "    driver: local\n", test.settings, 1)})
+			apply(voterListing(t, f.view(), state.Read(), saved, test.live))
 			f.status.Backups = diagnosis.Build(diagnosis.Input{Snapshot: state.Read(), View: f.view(), Now: noon}).Backups
 			f.status.Backups[0].Lost = nil
 			var out strings.Builder
@@ -112,7 +109,13 @@ func TestRestoreAfterRename(t *testing.T) {
 			if len(lines) != 2 || command == nil {
 				t.Fatalf("want two lines and a command, got:\n%s", &out)
 			}
-			lines = append(lines, "x-jaco-restore: "+verified.NewWitness(state.Read(), f.view(), noon).RestoreAdvice("shop", "data").Restore)
+			advice := verified.NewWitness(state.Read(), f.view(), noon).RestoreAdvice("shop", "data").Restore
+			if (advice == "") != test.isUnlisted {
+				t.Fatalf("the advice is %q", advice)
+			}
+			if advice != "" {
+				lines = append(lines, "x-jaco-restore: "+advice)
+			}
 			_, err := f.restore(command[1], backupFlags{time: command[2]})
 			check(t, err)
 			wantFound(f)
@@ -122,4 +125,18 @@ func TestRestoreAfterRename(t *testing.T) {
 			}
 		})
 	}
+}
+
+// voterListing returns a voter's report of the backups of shop/data, at a target that holds one backup.
+func voterListing(t *testing.T, view *verified.View, state *cluster.Snapshot, saved backup.Info, live string) cluster.Command {
+	t.Helper()
+	name := cluster.DataName{Deployment: "shop", Volume: "data"}
+	found, err := backup.List(t.Context(), singleBackup{saved: saved}, &view.Cluster.Backup.Targets[0], view, state.Backups(), name)
+	check(t, err)
+	report := &cluster.ReportBackupList{Node: "n1", Name: name, DockerName: live, Target: "main"}
+	report.Listing.At = noon.Add(time.Minute)
+	for _, b := range found {
+		report.Entries = append(report.Entries, b.Entry(name, ""))
+	}
+	return report
 }

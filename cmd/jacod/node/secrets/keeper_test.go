@@ -17,8 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// TestClusterSecretsStayOnVoters checks the secrets of a voter and of a non-voter under log format
-// 10.
+// TestClusterSecretsStayOnVoters checks the secrets of a voter and of a non-voter.
 func TestClusterSecretsStayOnVoters(t *testing.T) {
 	s := newSealedState(t)
 	item, err := identity.SealUnitSecret(rand.Reader, map[string]string{"n1": s.one.Identity.Recipient()})
