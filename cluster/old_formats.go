@@ -104,7 +104,8 @@ func RulesOf(format uint32) signing.Rules {
 func VerifyOptions(rules signing.Rules, now time.Time, branch string, tags []signing.Hash) signing.Options {
 	options := signing.Options{Now: now, Branch: branch, Tags: tags, Rules: rules, Sections: desired.ClusterSections, Images: DeclaredImages}
 	if rules >= signing.RulesChanges {
-		options.Sections, options.Images = desired.ClusterSectionsBudgeted, budgetedImages
+		options.Sections = desired.ClusterSectionsBudgeted
+		options.Images = budgetedImages
 	}
 	return options
 }

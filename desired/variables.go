@@ -105,7 +105,8 @@ func (c *compilation) noteVariables() {
 		case name == envFilesVariable:
 			c.fileReport(file).warnf(0, "", "%s is ignored; list its files under `environment` in %s", name, OverlayFile)
 		case strings.HasPrefix(name, composePrefix):
-			c.fileReport(file).notef(0, "", "%s is ignored as a setting: it configures only the docker compose command", display.Shorten(name, maxQuoted))
+			c.fileReport(file).notef(0, "", "%s is ignored as a setting: it configures only the docker compose command",
+				display.Shorten(name, maxQuoted))
 		case !hasPlaceholder(value) && LooksSecret(name, value):
 			secrets[file] = append(secrets[file], name)
 		}

@@ -89,7 +89,9 @@ func (s *Server) checkDomain(ctx context.Context, name string) DomainMismatch {
 	t := s.table.Load()
 	found, err := s.options.Resolver.LookupNetIP(ctx, "ip", name)
 	failed, isDNSError := errors.AsType[*net.DNSError](err)
-	if isDNSError && failed.IsNotFound || err == nil && len(found) == 0 {
+	isUnknownName := isDNSError && failed.IsNotFound
+	isEmptyAnswer := err == nil && len(found) == 0
+	if isUnknownName || isEmptyAnswer {
 		return DomainMismatch{Kind: MismatchNoAddress, Ingress: addressList(t.addresses)}
 	}
 	if err != nil {

@@ -33,7 +33,8 @@ func (w Withdrawal) endsWith(next *Accepted) bool {
 }
 
 func (w Withdrawal) replacesImages(next *Accepted) bool {
-	since, undone := differenceOf(w.Withdrawn, next.Desired), differenceOf(w.Target, w.Withdrawn)
+	since := differenceOf(w.Withdrawn, next.Desired)
+	undone := differenceOf(w.Target, w.Withdrawn)
 	returns := func(service string) bool {
 		if slices.Contains(w.Kept, service) {
 			return false
