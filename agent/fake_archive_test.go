@@ -56,7 +56,10 @@ func newFakeArchive() *fakeArchive {
 
 // do simulates the duration of an operation, and returns the target's injected error.
 func (a *fakeArchive) do(ctx context.Context, target string) error {
-	if !wait.Sleep(ctx, a.takes) {
+	a.mu.Lock()
+	takes := a.takes
+	a.mu.Unlock()
+	if !wait.Sleep(ctx, takes) {
 		return ctx.Err()
 	}
 	a.mu.Lock()
