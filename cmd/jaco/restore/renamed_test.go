@@ -44,13 +44,11 @@ func TestRestoreAfterRename(t *testing.T) {
 		saved, live   string // the Docker volume in the backup, and the Docker volume in use
 		backedUpAgain bool   // the volume has a record under its new name
 		omitsVolume   bool
-		isUnlisted    bool // the backup is of another Docker volume, so a loss of the data gets no advice
 	}{
 		"imported":                  {settings: imported, former: "shop/old", saved: "shop_old", live: "shop_old"},
 		"imported, backed up again": {settings: imported, former: "shop/old", saved: "shop_old", live: "shop_old", backedUpAgain: true},
 		"imported, then split":      {settings: imported, former: "store/data", saved: "shop_old", live: "shop_old"},
-		"imported, then restored": {settings: "    x-jaco-from: shop/old.latest\n", former: "shop/old", saved: "shop_old", live: "jaco_shop_old.latest",
-			isUnlisted: true},
+		"imported, then restored":   {settings: "    x-jaco-from: shop/old.latest\n", former: "shop/old", saved: "shop_old", live: "jaco_shop_old.latest"},
 		"restored host path": {settings: "    x-jaco-from: shop/host-srv.latest\n", former: "shop/host-srv", saved: "jaco_shop_host-srv",
 			live: "jaco_shop_host-srv.latest"},
 		"renamed deployment": {settings: "    x-jaco-from: store/data\n", former: "store/data", saved: "jaco_store_data", live: "jaco_store_data"},
@@ -110,12 +108,10 @@ func TestRestoreAfterRename(t *testing.T) {
 				t.Fatalf("want two lines and a command, got:\n%s", &out)
 			}
 			advice := verified.NewWitness(state.Read(), f.view(), noon).RestoreAdvice("shop", "data").Restore
-			if (advice == "") != test.isUnlisted {
-				t.Fatalf("the advice is %q", advice)
+			if advice == "" {
+				t.Fatal("a loss of the volume gets no advice")
 			}
-			if advice != "" {
-				lines = append(lines, "x-jaco-restore: "+advice)
-			}
+			lines = append(lines, "x-jaco-restore: "+advice)
 			_, err := f.restore(command[1], backupFlags{time: command[2]})
 			check(t, err)
 			wantFound(f)
