@@ -278,7 +278,7 @@ func TestReplacedCopyMakesNoBackup(t *testing.T) {
 		want        string
 	}{
 		"restored":             {backup.Info{Engine: latestVolume}, true, "another copy has replaced"},
-		"moved":                {moved, true, "is older than its backup"},
+		"moved":                {moved, true, "was later backed up on another node"},
 		"moved without a mark": {moved, false, "another copy has replaced"},
 	} {
 		t.Run(name, func(t *testing.T) {

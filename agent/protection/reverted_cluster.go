@@ -163,7 +163,7 @@ func (c *copyChecker) revertedObjection(ctx context.Context, w *verified.Witness
 		ofThisCopy := b.Generation > held.Generation ||
 			(b.Generation == held.Generation || b.Generation == onDisk.Generation) && (!hasPeer || b.Branch == held.Branch)
 		if b.DockerName == held.DockerName && ofThisCopy && !synced.IsZero() && b.At.After(synced) {
-			return w.RevertedObjection(deployment, v, held, synced, b.At)
+			return w.RevertedObjection(deployment, v, held, synced, b)
 		}
 	}
 	return ""

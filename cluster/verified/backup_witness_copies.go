@@ -52,20 +52,25 @@ func (w *Witness) CopyObjection(deployment string, v *desired.Volume, held *clus
 	return cluster.JoinReasons(problem, w.laterCopyAdvice(held, last), restore.String(), ignore(last.At))
 }
 
-// RevertedObjection returns the message for a copy that is older than one of its own backups. It returns ""
+// RevertedObjection returns the message for a copy that is older than a backup of the same Docker volume. It returns ""
 // if the compose file ignores that backup.
-func (w *Witness) RevertedObjection(deployment string, v *desired.Volume, held *cluster.Volume, synced, backup time.Time) string {
-	if !backup.Truncate(time.Second).After(v.IgnoreBackups) {
+func (w *Witness) RevertedObjection(deployment string, v *desired.Volume, held *cluster.Volume, synced time.Time,
+	backup CopyBackup) string {
+	if !backup.At.Truncate(time.Second).After(v.IgnoreBackups) {
 		return ""
 	}
 	problem := fmt.Sprintf("the copy of volume %s on node %s is older than its backup", v.Name, held.Node)
-	if later := w.laterCopyAdvice(held, CopyBackup{DockerName: held.DockerName, Generation: held.Generation + 1}); later != "" {
+	later := w.laterCopyAdvice(held, CopyBackup{DockerName: held.DockerName, Generation: held.Generation + 1})
+	switch {
+	case later != "":
 		problem += "; " + later
-	} else {
+	case backup.Generation > held.Generation:
+		problem += ", because the volume was later backed up on another node"
+	default:
 		problem += ", " + revertedCopy
 	}
-	return cluster.JoinReasons(problem,
-		w.restoreAdviceSince(deployment, v.Name, synced).String(), "to continue with this copy, add `"+ignoreLine(backup)+"` "+w.View.VolumePlace(deployment, v.Name))
+	ignore := "to continue with this copy, add `" + ignoreLine(backup.At) + "` " + w.View.VolumePlace(deployment, v.Name)
+	return cluster.JoinReasons(problem, w.restoreAdviceSince(deployment, v.Name, synced).String(), ignore)
 }
 
 // LockedObjection is like RevertedObjection, for a repository that no password opens and that has changed after
