@@ -47,7 +47,7 @@ func shop(tag string, replicas int) *desired.Deployment {
 // accepted returns a view with one deployment at the given revision.
 func accepted(rev signing.Hash, d *desired.Deployment, previous *verified.Accepted) *verified.View {
 	return &verified.View{Deployments: map[string]*verified.Accepted{
-		d.Name: {Name: d.Name, Revision: rev, Rules: signing.RulesRelease8, Desired: d, Previous: previous},
+		d.Name: {Name: d.Name, Revision: rev, Rules: signing.RulesNewest, Desired: d, Previous: previous},
 	}}
 }
 

@@ -17,7 +17,7 @@ func revisions(change func(n byte, a *verified.Accepted)) *verified.View {
 	for n := byte(1); n <= 4; n++ {
 		newest = &verified.Accepted{
 			Name: "shop", Revision: signing.Hash{n}, Claim: uint64(n), ClaimIndex: 10 * uint64(n),
-			Desired: shop(strconv.Itoa(int(n)), 1), Previous: newest, Rules: signing.RulesRelease8,
+			Desired: shop(strconv.Itoa(int(n)), 1), Previous: newest, Rules: signing.RulesNewest,
 		}
 		if change != nil {
 			change(n, newest)

@@ -82,6 +82,8 @@ func (t *applier) rules() applyRules {
 // format.
 func RulesOf(format uint32) signing.Rules {
 	switch {
+	case format >= FormatRelease9:
+		return signing.RulesRelease9
 	case format >= FormatRelease8:
 		return signing.RulesRelease8
 	case format >= FormatRelease7:

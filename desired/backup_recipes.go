@@ -1,6 +1,12 @@
 package desired
 
-import "strings"
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
+)
 
 // Database is a database server for which the manual has a backup recipe.
 type Database string
@@ -9,7 +15,34 @@ type Database string
 const (
 	PostgreSQL Database = "PostgreSQL"
 	MariaDB    Database = "MariaDB"
+	MySQL      Database = "MySQL"
 )
+
+// databaseNames maps the values of the field database to their databases.
+var databaseNames = map[string]Database{"postgres": PostgreSQL, "mariadb": MariaDB, "mysql": MySQL}
+
+func readDatabase(v *value, name string, rep *report) Database {
+	rep.expect(name, yamlschema.Words(slices.Sorted(maps.Keys(databaseNames))...))
+	text, ok := rep.text(v, name)
+	if ok && databaseNames[text] == "" {
+		rep.addf(v.line, name, "%s has no built-in dump: write postgres, mariadb or mysql, or use dump instead", quoted(text))
+	}
+	return databaseNames[text]
+}
+
+// DatabaseIn returns the database that keeps its files in a volume or host path of d, and the service that runs it.
+// Both are "" if JACO recognizes none.
+func (d *Deployment) DatabaseIn(v *Volume) (_ Database, service string) {
+	for i := range d.Services {
+		s := &d.Services[i]
+		for _, m := range s.Container.Mounts {
+			if kind := s.DatabaseAt(&m); kind != "" && v.IsMountedBy(m) {
+				return kind, s.Name
+			}
+		}
+	}
+	return "", ""
+}
 
 // The recipes read the variables of the official images, so they need no edit. They skip the users that no
 // longer exist, so that a backup can be restored after the user has changed.

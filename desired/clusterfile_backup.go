@@ -21,9 +21,13 @@ import (
 // Backup is the backup section of cluster.yaml.
 type Backup struct {
 	Targets []BackupTarget // sorted by name
-	// Cluster configures how each voter backs up the cluster state. It is nil if the state is not
-	// backed up. Only Target, Schedule, Jitter and Keep can be configured.
+	// Default names the target of the backups that name none: backup.cluster.to, or else the first target in the file.
+	Default string `json:",omitempty"`
+	// Cluster configures how each voter backs up the cluster state. It is nil if the file does not set it; see
+	// WithDefaults. Only Target, Schedule, Jitter and Keep can be configured.
 	Cluster *VolumeBackup `json:",omitempty"`
+	// NoStateBackup is set by `cluster: none`.
+	NoStateBackup bool `json:",omitempty"`
 	// RecoveryKeys lists the public keys for which the voters store each target's passwords in that target. It is
 	// nil if the field is absent. An empty list confirms that the passwords are stored elsewhere.
 	RecoveryKeys []string `json:",omitzero"`
@@ -93,24 +97,21 @@ var (
 	hostKey    = regexp.MustCompile(`^(ssh-ed25519|ecdsa-sha2-nistp(256|384|521)|ssh-rsa) [A-Za-z0-9+/]{32,}={0,2}$`)
 )
 
-// BackupTarget returns the target with the given name. If only one target is configured, an empty
-// name selects it. An error explains which setting to change.
+// BackupTarget returns the target with the given name. An empty name selects the default target.
+// An error explains which setting to change.
 func (c *Cluster) BackupTarget(name string) (*BackupTarget, error) {
 	var names []string
 	if c.Backup != nil {
 		for i := range c.Backup.Targets {
 			t := &c.Backup.Targets[i]
-			if t.Name == name || name == "" && len(c.Backup.Targets) == 1 {
+			if t.Name == cmp.Or(name, c.Backup.Default, t.Name) {
 				return t, nil
 			}
 			names = append(names, t.Name)
 		}
 	}
-	switch {
-	case len(names) == 0:
+	if len(names) == 0 {
 		return nil, fmt.Errorf("%s has no backup.targets: add a target to store backups", ClusterFile)
-	case name == "":
-		return nil, fmt.Errorf("%s has several backup.targets: choose one of %s (to: %s)", ClusterFile, strings.Join(names, ", "), names[0])
 	}
 	return nil, fmt.Errorf("%s has no backup.targets.%s: the configured targets are %s", ClusterFile, name, strings.Join(names, ", "))
 }
@@ -118,15 +119,22 @@ func (c *Cluster) BackupTarget(name string) (*BackupTarget, error) {
 func readBackup(v *value, name string, rep *report) *Backup {
 	b := &Backup{}
 	rep.fields(v, name, map[string]func(entry, string){
-		"targets":       func(e entry, name string) { b.Targets = readBackupTargets(e.value, name, rep) },
-		"cluster":       func(e entry, name string) { b.Cluster = readClusterBackup(e.value, name, rep) },
+		"targets": func(e entry, name string) { b.Targets = readBackupTargets(e.value, name, rep) },
+		"cluster": func(e entry, name string) {
+			b.Cluster = readClusterBackup(e.value, name, rep)
+			b.NoStateBackup = isBackupNone(e.value)
+		},
 		"recovery_keys": func(e entry, name string) { b.RecoveryKeys = readRecoveryKeys(e.value, name, rep) },
 	})
-	if len(b.RecoveryKeys) > 0 && b.Cluster == nil {
+	if len(b.RecoveryKeys) > 0 && b.NoStateBackup {
 		rep.addf(v.child("recovery_keys").line, join(name, "recovery_keys"),
-			`needs a backup of the cluster's state: add cluster: {schedule: "*/30 * * * *"} to this section`)
+			"needs a backup of the cluster's state: remove `cluster: none` from this section")
+	}
+	if len(b.Targets) > 0 {
+		b.Default = v.child("targets").entries[0].key
 	}
 	if b.Cluster != nil && !rep.failed() {
+		b.Default = cmp.Or(b.Cluster.Target, b.Default)
 		if _, err := (&Cluster{Backup: b}).BackupTarget(b.Cluster.Target); err != nil {
 			rep.addf(v.child("cluster").line, join(name, "cluster.to"), "%s", err)
 		}
@@ -158,12 +166,14 @@ func readRecoveryKeys(v *value, name string, rep *report) []string {
 	return keys
 }
 
+// readClusterBackup reads backup.cluster. It returns nil for the value none.
 func readClusterBackup(v *value, name string, rep *report) *VolumeBackup {
-	rep.expectRequired(name, "schedule")
-	plan := newVolumeBackup()
-	if ok := rep.fields(v, name, plan.fields(rep)); ok && v.child("schedule") == nil {
-		rep.addf(v.line, join(name, "schedule"), `must be set to a cron expression, such as "*/30 * * * *"`)
+	rep.expect(name, yamlschema.Words(backupNone))
+	if isBackupNone(v) {
+		return nil
 	}
+	plan := newStateBackup()
+	rep.fields(v, name, plan.fields(rep))
 	return plan
 }
 

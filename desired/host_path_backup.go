@@ -48,7 +48,7 @@ func HostPathName(hostPath string) string {
 	return hostPathPrefix + strings.TrimLeft(words[max(0, len(words)-maxPathWords):]+"-", "-") + hex.EncodeToString(sum[:4])
 }
 
-// BackedUp returns the volumes and host paths that have x-jaco-backup. The receiver may be nil.
+// BackedUp returns the volumes and host paths that are backed up. The receiver may be nil.
 func (d *Deployment) BackedUp() []*Volume {
 	if d == nil {
 		return nil
@@ -85,8 +85,9 @@ func (v *Volume) IsMountedBy(m Mount) bool {
 
 // mountBackup is the x-jaco-backup of a mount.
 type mountBackup struct {
-	plan  *VolumeBackup
-	place []string
+	plan   *VolumeBackup
+	place  []string
+	isNone bool
 }
 
 // readMountBackups adds x-jaco-backup of each mount of a service to b.mountBackups, and returns the backups of
@@ -105,12 +106,16 @@ func (b *builder) readMountBackups(svc types.ServiceConfig, s *Service) []Volume
 		}
 		m, place := s.Container.Mounts[at], []string{"services", svc.Name, "volumes", strconv.Itoa(i), backupKey}
 		name := cmp.Or(m.Volume, HostPathName(m.Source))
+		isNone := isBackupNone(e.value)
 		if why := b.mountBackupRefusal(m, name); why != "" {
 			b.failf(place, "%s", why)
 			continue
 		}
 		plan := readVolumeBackup(e, locate(b.tree, place).name, b.rep)
-		b.mountBackups[name] = mountBackup{plan, place}
+		b.mountBackups[name] = mountBackup{plan, place, isNone}
+		if isNone && m.Kind == BindMount {
+			s.PathsWithoutBackup = append(s.PathsWithoutBackup, m.Source)
+		}
 		if plan != nil && m.Kind == BindMount {
 			out = append(out, Volume{Name: name, Backup: plan, HostPath: &BackedUpPath{
 				Path: m.Source, Service: s.Name, Target: m.Target, File: b.sourceOf(item.line).file,
@@ -151,7 +156,7 @@ func (b *builder) checkPathBackups(d *Deployment) {
 			b.failf(b.mountBackups[v.Name].place, "needs a single copy of the data, but service %s writes to %s on several nodes; run one replica",
 				quoted(s.Name), quoted(v.HostPath.Path))
 		}
-		if v.Backup.Dump == nil && v.Backup.Check == nil {
+		if !d.chooseMethod(v) {
 			continue
 		}
 		v.Backup.Service = cmp.Or(v.Backup.Service, v.HostPath.Service)

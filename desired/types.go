@@ -169,6 +169,8 @@ type Service struct {
 	Expose []PortRange `json:",omitempty"`
 	// PathBackups has an element for each bind mount with x-jaco-backup. Only Name, Backup and HostPath are set.
 	PathBackups []Volume `json:",omitempty"`
+	// PathsWithoutBackup lists the host paths whose mount has `x-jaco-backup: none`.
+	PathsWithoutBackup []string `json:",omitempty"`
 }
 
 // Triggered reports whether the service is a job that runs on a schedule or on request, rather than
@@ -533,8 +535,11 @@ type Volume struct {
 	Home string `json:",omitempty"`
 	// Node, if set, is the node that the data is moved to (x-jaco-node).
 	Node string `json:",omitempty"`
-	// Backup is nil for a volume that is not backed up.
+	// Backup is nil for a volume that is not backed up. Deployment.WithDefaultBackups sets it for the volumes
+	// without x-jaco-backup.
 	Backup *VolumeBackup `json:",omitempty"`
+	// NoBackup is set by `x-jaco-backup: none`.
+	NoBackup bool `json:",omitempty"`
 	// Restore is nil unless the volume has x-jaco-restore.
 	Restore *VolumeRestore `json:",omitempty"`
 	// InheritedLoader comes from an x-jaco-backup that a later compose file has removed. Only a volume that restores

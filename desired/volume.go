@@ -32,7 +32,8 @@ func (b *builder) volumes(d *Deployment) []Volume {
 	var out []Volume
 	for name := range b.folders { // these volumes are implicit, unless the file also declares them
 		if _, declared := b.project.Volumes[name]; !declared {
-			out = append(out, Volume{Name: name, Folder: true, Backup: b.mountBackups[name].plan})
+			setting := b.mountBackups[name]
+			out = append(out, Volume{Name: name, Folder: true, Backup: setting.plan, NoBackup: setting.isNone})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.project.Volumes)) {

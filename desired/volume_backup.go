@@ -15,12 +15,17 @@ import (
 type VolumeBackup struct {
 	Target   string `json:",omitempty"` // a target in cluster.yaml; "" selects the only target
 	Schedule Schedule
+	// DefaultSchedule is set if the file has no schedule. A slow backup then runs less often, and never delays
+	// a backup that has a schedule.
+	DefaultSchedule bool `json:",omitempty"`
 	// Jitter is the maximum delay of a backup after its due time. The actual delay is the same for
 	// every run.
 	Jitter time.Duration `json:",omitempty"`
-	// Dump is a command whose output is backed up. If it is nil, the volume's files are backed up.
+	// Dump is the user's command whose output is backed up.
 	Dump []string `json:",omitempty"`
-	// Pause pauses the containers that can write to the volume while its files are read.
+	// Database selects a built-in dump. It is "" if Dump is set, or if the volume's files are backed up.
+	Database Database `json:",omitempty"`
+	// Pause pauses the containers that can write to the volume while its last changes are read.
 	Pause bool `json:",omitempty"`
 	Keep  BackupKeep
 	// Service is the service whose container runs Dump, Restore and Check. It may be empty if there
@@ -32,14 +37,21 @@ type VolumeBackup struct {
 	// restored files are compared with the backup, and a dump must load without an error.
 	Check []string `json:",omitempty"`
 	// Every selects how often a backup is verified by restoring it. A value of N verifies every Nth
-	// backup.
+	// backup. If it is 0, one backup a day is verified.
 	Every int `json:",omitempty"`
 	// BeforeUpdate delays the rollout of a revision that could change the volume's data until the
 	// volume has been backed up.
 	BeforeUpdate bool `json:",omitempty"`
+	// DefaultBeforeUpdate is set if the file does not set BeforeUpdate.
+	DefaultBeforeUpdate bool `json:",omitempty"`
 	// KeepOnDemand overrides the default of OnDemandRetention if it is not zero.
 	KeepOnDemand time.Duration `json:",omitempty"`
+	// HasMethod is set if the file chooses between a dump and the files.
+	HasMethod bool `json:"-"`
 }
+
+// IsDump reports whether the backups hold a dump instead of the volume's files.
+func (p *VolumeBackup) IsDump() bool { return p.Dump != nil || p.Database != "" }
 
 // OnDemandRetention returns how long an unscheduled backup is exempt from the retention policy in
 // Keep. A backup is unscheduled if a git tag or BeforeUpdate requested it.
@@ -66,25 +78,28 @@ const (
 func backupFields() []field {
 	const backup, ofMount = "volumes.*.x-jaco-backup", "services.*.volumes.[].x-jaco-backup"
 	rows := []field{
-		{path: backup, verdict: honoured, note: "scheduled backups, verified by restoring them; see [Backups](../data/backups.md)"},
+		{path: backup, verdict: honoured, note: "changes the defaults of the volume's [backups](../data/backups.md); `none` turns them off"},
 		{path: ofMount, verdict: honoured, note: "backs up the mount's [host path](../data/host-paths.md#back-up-a-host-path) or volume, with the same settings as on a volume"},
 	}
 	for _, row := range [][2]string{
-		{"to", "a target in `cluster.yaml`; optional if there is only one"},
-		{"schedule", "a cron expression, or a mapping with `cron`"}, {"schedule.cron", ""}, {"schedule.timezone", "default UTC"},
+		{"to", "a target in `cluster.yaml`; default: the target of the cluster's state"},
+		{"schedule", "a cron expression, or a mapping with `cron`; default: every hour"},
+		{"schedule.cron", ""}, {"schedule.timezone", "default UTC"},
 		{"schedule.missed_fires", "`one` (default): a single backup makes up for missed backups; `skip`: missed backups are skipped"},
 		{"jitter", "the maximum delay after the due time, so that backups do not all start at once"},
+		{"database", "`postgres`, `mariadb` or `mysql`: the kind of built-in dump, if JACO does not recognize the volume"},
 		{"dump", "backs up a command's output instead of the files"}, {"dump.service", "default: the service that writes to the volume"},
 		{"dump.command", "a list, or a string for the container's shell"}, {"dump.command.[]", ""},
-		{"pause", "`true`: containers that write to the volume are paused while files are read"},
-		{"keep", "default `{last: 5, daily: 7, weekly: 4, monthly: 6}`"}, {"keep.last", ""}, {"keep.hourly", ""}, {"keep.daily", ""},
+		{"pause", "`true`: saves the files, even of a database; `false`: saves them without pausing the containers"},
+		{"keep", "default `{last: 5, hourly: 24, daily: 7, weekly: 4, monthly: 6}`"},
+		{"keep.last", ""}, {"keep.hourly", ""}, {"keep.daily", ""},
 		{"keep.weekly", ""}, {"keep.monthly", ""}, {"keep.yearly", ""},
-		{"before_update", "`true`: a rollout that could change the data waits for a backup; see [Backups on demand](../data/backups.md#backups-on-demand)"},
+		{"before_update", "`false`: a rollout does not [wait for a backup](../data/backups.md#backups-before-an-update)"},
 		{"keep_on_demand", "how long a backup requested by a tag or by `before_update` is exempt from `keep`, such as `30d` or `12h`; default `14d`"},
 		{"verify", "how a backup is verified after a test restore"}, {"verify.service", "default: the service that writes to the volume"},
 		{"verify.restore", "a command that loads a dump from its standard input"}, {"verify.restore.[]", ""},
 		{"verify.check", "a command that succeeds if the restored data is valid"}, {"verify.check.[]", ""},
-		{"verify.every", "verify one in this many backups; default 1"},
+		{"verify.every", "verify one in this many backups; default: one a day, or each backup if `schedule` is set"},
 	} {
 		rows = append(rows, field{path: backup + "." + row[0], verdict: honoured, note: row[1]}, field{path: ofMount + "." + row[0], verdict: honoured})
 	}
@@ -96,27 +111,46 @@ func (b *builder) extension(volume, name string) *entry {
 	return b.tree.child("volumes").child(volume).get(name)
 }
 
+// backupNone is the value of x-jaco-backup that turns the default backups off.
+const backupNone = "none"
+
 // volumeBackup reads x-jaco-backup of a volume, or takes the setting from one of the volume's mounts.
 func (b *builder) volumeBackup(v *Volume) {
 	e, ofMount := b.extension(v.Name, backupKey), b.mountBackups[v.Name]
 	if e == nil || e.value.isNull() {
 		v.Backup = ofMount.plan
+		v.NoBackup = ofMount.isNone
 		return
 	}
 	if ofMount.place != nil {
 		b.warnf(ofMount.place, "ignored: the volume %s has its own x-jaco-backup; remove one of the two", v.Name)
 	}
 	v.Backup = readVolumeBackup(e, "volumes."+v.Name+"."+backupKey, b.rep)
+	v.NoBackup = isBackupNone(e.value)
 }
 
-// readVolumeBackup reads the x-jaco-backup at the given field. It returns nil if a setting cannot be read.
+func isBackupNone(v *value) bool { return v.shape == scalar && v.text == backupNone }
+
+// readVolumeBackup reads the x-jaco-backup at the given field. It returns nil for the value none, and if a setting
+// cannot be read.
 func readVolumeBackup(e *entry, at string, rep *report) *VolumeBackup {
+	if e.value.shape == scalar {
+		rep.expect(at, yamlschema.Words(backupNone))
+		if !isBackupNone(e.value) {
+			rep.addf(e.line, at, `must be none, or a mapping such as {schedule: "15 3 * * *"}`)
+		}
+		return nil
+	}
 	plan, known := newVolumeBackup(), len(*rep.problems)
 	var service *value
 	fields := plan.fields(rep)
 	maps.Copy(fields, map[string]func(entry, string){
-		"pause":          func(e entry, name string) { plan.Pause = rep.boolean(e.value, name) },
-		"before_update":  func(e entry, name string) { plan.BeforeUpdate = rep.boolean(e.value, name) },
+		"pause":    func(e entry, name string) { plan.Pause = rep.boolean(e.value, name) },
+		"database": func(e entry, name string) { plan.Database = readDatabase(e.value, name, rep) },
+		"before_update": func(e entry, name string) {
+			plan.BeforeUpdate = rep.boolean(e.value, name)
+			plan.DefaultBeforeUpdate = false
+		},
 		"keep_on_demand": func(e entry, name string) { plan.KeepOnDemand = readKeepOnDemand(e.value, name, rep) },
 		"dump": func(e entry, name string) {
 			rep.fields(e.value, name, map[string]func(entry, string){
@@ -143,32 +177,37 @@ func readVolumeBackup(e *entry, at string, rep *report) *VolumeBackup {
 	if ok := rep.fields(e.value, at, fields); !ok || len(*rep.problems) > known {
 		return nil
 	}
+	plan.HasMethod = plan.IsDump() || e.value.child("pause") != nil
+	if !plan.DefaultSchedule {
+		plan.Every = cmp.Or(plan.Every, 1)
+		if e.value.child("jitter") == nil {
+			plan.Jitter = 0
+		}
+	}
 	switch {
-	case e.value.child("schedule") == nil:
-		rep.addf(e.line, at+".schedule", `must be set to a cron expression, such as "15 3 * * *"`)
+	case plan.Dump != nil && plan.Database != "":
+		rep.addf(e.line, at+".database", "selects a built-in dump, and cannot be combined with dump; remove one of the two")
 	case plan.Dump != nil && plan.Restore == nil:
 		rep.addf(e.line, at+".verify.restore",
 			"must be set when dump is used: the command that loads the dump from its standard input, such as [pg_restore, -U, app, -d, app]")
 	case plan.Dump == nil && plan.Restore != nil:
-		rep.addf(e.line, at+".verify.restore", "only allowed with dump, because files are restored without a command")
-	case plan.Dump != nil && plan.Pause:
-		rep.addf(e.line, at+".pause", "cannot be combined with dump, which needs a running container; remove one of the two")
+		rep.addf(e.line, at+".verify.restore", "only allowed with dump, because files and built-in dumps are restored without a command")
+	case plan.IsDump() && plan.Pause:
+		rep.addf(e.line, at+".pause", "cannot be combined with a dump, which needs a running container; remove one of the two")
 	}
 	return plan
-}
-
-// newVolumeBackup returns a VolumeBackup with the default settings.
-func newVolumeBackup() *VolumeBackup {
-	return &VolumeBackup{Keep: BackupKeep{Last: 5, Daily: 7, Weekly: 4, Monthly: 6}, Every: 1}
 }
 
 // fields returns the readers of the fields that volume backups and cluster state backups share.
 func (p *VolumeBackup) fields(rep *report) map[string]func(entry, string) {
 	return map[string]func(entry, string){
-		"to":       func(e entry, name string) { p.Target, _ = rep.text(e.value, name) },
-		"schedule": func(e entry, name string) { p.Schedule = readBackupSchedule(e.value, name, rep) },
-		"jitter":   func(e entry, name string) { p.Jitter = readJitter(e.value, name, rep) },
-		"keep":     func(e entry, name string) { p.Keep = readKeep(e.value, name, rep) },
+		"to": func(e entry, name string) { p.Target, _ = rep.text(e.value, name) },
+		"schedule": func(e entry, name string) {
+			p.Schedule = readBackupSchedule(e.value, name, rep)
+			p.DefaultSchedule = false
+		},
+		"jitter": func(e entry, name string) { p.Jitter = readJitter(e.value, name, rep) },
+		"keep":   func(e entry, name string) { p.Keep = readKeep(e.value, name, rep) },
 	}
 }
 
@@ -290,7 +329,7 @@ func (b *builder) checkBackups(d *Deployment) {
 					singleCopyAdvice, quoted(s.Name))
 			}
 		}
-		if v.Backup == nil || v.Backup.Dump == nil && v.Backup.Check == nil {
+		if v.Backup == nil || !d.chooseMethod(v) {
 			continue
 		}
 		switch service := v.Backup.Service; {

@@ -84,8 +84,10 @@ func (b *builder) volumeFailover(v *Volume) {
 			"remove the line")
 	case v.Home != "":
 		rep.addf(e.line, at, "cannot be combined with x-jaco-home, which pins the volume to one node; remove one of the two")
-	case v.Backup == nil:
-		rep.addf(e.line, at, "restores a backup, but this volume has no backups configured: add x-jaco-backup")
+	case v.NoBackup:
+		rep.addf(e.line, at, "restores a backup, but this volume has `x-jaco-backup: none`; remove one of the two")
+	case v.Backup == nil: // a failover needs backups in every environment
+		v.Backup = newVolumeBackup()
 	}
 }
 

@@ -31,9 +31,11 @@ const (
 	// A commit with an unknown header counts as unsigned, where earlier rules refuse it as malformed.
 	// The spec hashes of a revision that it accepts ignore the readers of secrets.
 	RulesRelease8
+	// RulesRelease9 backs up production's data by default, also before an update.
+	RulesRelease9
 
 	// RulesNewest is the version that applies to a new claim.
-	RulesNewest = RulesRelease8
+	RulesNewest = RulesRelease9
 )
 
 // ruleSet is the behavior that a version of the rules selects. Only this file compares versions. To

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -58,7 +59,7 @@ func VolumeTargets(settings *desired.Backup, records []cluster.Backup) (used []*
 		hasVolume := slices.ContainsFunc(records, func(b cluster.Backup) bool {
 			return b.Deployment != cluster.StateBackup && b.Target == t.Name && b.Place == place
 		})
-		hasState := settings.Cluster != nil && (settings.Cluster.Target == "" || settings.Cluster.Target == t.Name)
+		hasState := settings.Cluster != nil && cmp.Or(settings.Cluster.Target, settings.Default, t.Name) == t.Name
 		if hasVolume && !hasState {
 			used = append(used, t)
 		}

@@ -33,7 +33,7 @@ func attached(name string, networks ...string) desired.Service {
 
 func acceptedDeployment(name string, networks []desired.Network, services ...desired.Service) *verified.Accepted {
 	return &verified.Accepted{
-		Name: name, Revision: signing.Hash{1}, Claim: 1, Rules: signing.RulesRelease8,
+		Name: name, Revision: signing.Hash{1}, Claim: 1, Rules: signing.RulesNewest,
 		Desired: &desired.Deployment{Name: name, Services: services, Networks: networks},
 	}
 }

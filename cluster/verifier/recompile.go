@@ -16,7 +16,7 @@ import (
 // It waits until the log format has been raised. Until then the operator may reinstall the older version,
 // which could not compile such a revision, and would have none to run.
 func (v *Verifier) recompileAfterUpgrade(format uint32) error {
-	if format < cluster.FormatOldest {
+	if format < cluster.FormatNewest {
 		return nil
 	}
 	record := v.Record()

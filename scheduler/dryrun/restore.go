@@ -69,7 +69,7 @@ func (p *planner) restores(view *verified.View) {
 func restoreObstacle(view *verified.View, deployment string, v *desired.Volume) string {
 	name := verified.RestoreSource(deployment, v)
 	source := view.DeclaredVolume(name)
-	isDump := source != nil && source.Backup != nil && source.Backup.Dump != nil
+	isDump := source != nil && source.Backup != nil && source.Backup.IsDump()
 	hasSeveralTargets := view.Cluster.Backup != nil && len(view.Cluster.Backup.Targets) > 1
 	switch {
 	case hasSeveralTargets && v.RestoreTarget() == "":

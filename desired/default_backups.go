@@ -1,0 +1,160 @@
+package desired
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// defaultBackupCron is the schedule of a volume, and defaultStateCron that of the cluster's state.
+	defaultBackupCron = "0 * * * *"
+	defaultStateCron  = "*/30 * * * *"
+	// defaultBackupJitter spreads the backups that have the default schedule.
+	defaultBackupJitter = 30 * time.Minute
+)
+
+// newVolumeBackup returns a VolumeBackup with the default settings.
+func newVolumeBackup() *VolumeBackup {
+	return &VolumeBackup{
+		Schedule:            utcSchedule(defaultBackupCron),
+		DefaultSchedule:     true,
+		Jitter:              defaultBackupJitter,
+		Keep:                defaultKeep,
+		BeforeUpdate:        true,
+		DefaultBeforeUpdate: true,
+	}
+}
+
+// newStateBackup returns the default settings of backup.cluster.
+func newStateBackup() *VolumeBackup {
+	return &VolumeBackup{Schedule: utcSchedule(defaultStateCron), Keep: defaultKeep}
+}
+
+var defaultKeep = BackupKeep{Last: 5, Hourly: 24, Daily: 7, Weekly: 4, Monthly: 6}
+
+// utcSchedule returns the schedule of a constant cron expression.
+func utcSchedule(cron string) Schedule {
+	times, _ := newTimetable(cron, time.UTC) // TestDefaultBackups checks the constants
+	return Schedule{Cron: cron, Timezone: "UTC", times: times}
+}
+
+// chooseMethod selects a built-in dump or the paused files for a volume whose x-jaco-backup selects neither. It reports
+// whether the backup runs commands, and so needs VolumeBackup.Service.
+func (d *Deployment) chooseMethod(v *Volume) (runsCommands bool) {
+	plan := v.Backup
+	kind, service := d.DatabaseIn(v)
+	if !plan.HasMethod {
+		plan.Database = kind
+		plan.Pause = kind == ""
+	}
+	if plan.Database != "" && plan.Service == "" {
+		plan.Service = service
+	}
+	return plan.IsDump() || plan.Check != nil
+}
+
+// IsProduction reports whether a deployment has no environments, or runs in its cluster's first environment.
+func (d *Deployment) IsProduction() bool {
+	return !d.IsPreview() && (d.Folder == "" || d.Folder == d.Name)
+}
+
+// WithDefaultBackups returns d with the default backup for each volume and writable host path that has no x-jaco-backup.
+// It returns d itself if nothing is added, as for a cluster without a target, or outside of production. The function
+// isSavedElsewhere reports whether another deployment backs up a Docker volume.
+func (d *Deployment) WithDefaultBackups(c *Cluster, isSavedElsewhere func(dockerName string) bool) *Deployment {
+	if d == nil || !c.HasBackupTarget() || !d.IsProduction() {
+		return d
+	}
+	out := *d
+	out.Volumes = slices.Clone(d.Volumes)
+	out.Services = slices.Clone(d.Services)
+	for i := range out.Volumes {
+		if v := &out.Volumes[i]; d.needsDefaultBackup(v, c) && !isSavedElsewhere(v.EngineName(d.Name)) {
+			v.Backup = newVolumeBackup()
+			out.chooseMethod(v)
+		}
+	}
+	for i := range out.Services {
+		s := &out.Services[i]
+		for _, m := range s.Container.Mounts {
+			if !out.pathNeedsDefaultBackup(s, m, c) {
+				continue
+			}
+			v := Volume{
+				Name:     HostPathName(m.Source),
+				Backup:   newVolumeBackup(),
+				HostPath: &BackedUpPath{Path: m.Source, Service: s.Name, Target: m.Target},
+			}
+			out.chooseMethod(&v)
+			s.PathBackups = append(slices.Clip(s.PathBackups), v)
+		}
+	}
+	if len(out.BackedUp()) == len(d.BackedUp()) {
+		return d
+	}
+	return &out
+}
+
+// needsDefaultBackup reports whether a volume has no x-jaco-backup, and has one copy of its data on a node.
+func (d *Deployment) needsDefaultBackup(v *Volume, c *Cluster) bool {
+	if v.Backup != nil || v.NoBackup {
+		return false
+	}
+	if path := d.BoundPath(v.Name); path != "" {
+		return c.MayHoldData(path) && !c.overlapsBackupTarget(path) && !d.hasCopyPerReplica(v)
+	}
+	kind, _ := d.DatabaseIn(v)
+	isOnNode := v.Driver == "" && v.Options["type"] == ""
+	isDumpable := kind != "" && v.Options["type"] != "tmpfs"
+	return (isOnNode || isDumpable) && !d.hasCopyPerReplica(v)
+}
+
+// hasCopyPerReplica reports whether the replicas of a service each have separate data in a volume.
+func (d *Deployment) hasCopyPerReplica(v *Volume) bool {
+	return !v.Shared && slices.ContainsFunc(d.Services, func(s Service) bool {
+		return (s.Mode == Global || s.Replicas > 1) && slices.ContainsFunc(s.Container.Mounts, v.IsMountedBy)
+	})
+}
+
+// pathNeedsDefaultBackup reports whether a mount writes to a host path that has no x-jaco-backup, and has one copy
+// of its data on a node.
+func (d *Deployment) pathNeedsDefaultBackup(s *Service, m Mount, c *Cluster) bool {
+	switch {
+	case m.Kind != BindMount, m.ReadOnly, d.spansNodes(s):
+		return false
+	case !c.MayHoldData(m.Source), c.overlapsBackupTarget(m.Source):
+		return false
+	}
+	return d.Volume(HostPathName(m.Source)) == nil && !d.DeclinesPathBackup(m.Source)
+}
+
+// DeclinesPathBackup reports whether a mount of a host path has `x-jaco-backup: none`.
+func (d *Deployment) DeclinesPathBackup(hostPath string) bool {
+	return slices.ContainsFunc(d.Services, func(s Service) bool { return slices.Contains(s.PathsWithoutBackup, hostPath) })
+}
+
+// HasBackupTarget reports whether the cluster can make backups.
+func (c *Cluster) HasBackupTarget() bool { return c.Backup != nil && len(c.Backup.Targets) > 0 }
+
+// overlapsBackupTarget reports whether a backup of a host path would contain backups.
+func (c *Cluster) overlapsBackupTarget(hostPath string) bool {
+	return slices.ContainsFunc(c.Backup.Targets, func(t BackupTarget) bool {
+		return t.Path != "" && PathsOverlap(t.Path, hostPath)
+	})
+}
+
+// WithDefaults returns b with a backup of the cluster's state, and with the given recovery keys, unless the file sets
+// those fields. The receiver may be nil.
+func (b *Backup) WithDefaults(recoveryKeys []string) *Backup {
+	if b == nil || len(b.Targets) == 0 || b.NoStateBackup {
+		return b
+	}
+	out := *b
+	if out.Cluster == nil {
+		out.Cluster = newStateBackup()
+	}
+	if out.RecoveryKeys == nil {
+		out.RecoveryKeys = recoveryKeys
+	}
+	return &out
+}
