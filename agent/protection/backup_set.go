@@ -18,6 +18,23 @@ type saveResult struct {
 	err   error
 }
 
+// saveFiles saves the files of a volume or host path without pausing any container.
+func (k *backupKeeper) saveFiles(ctx context.Context, r *backup.Run, contents backup.Contents) (saved backup.Info, err error) {
+	var release func()
+	if contents.Directory, release, err = k.openSource(ctx, r); err != nil {
+		return backup.Info{}, err
+	}
+	defer release()
+	k.checker.markSaving(ctx, r.DockerName)
+	saved, err = k.Archive.Save(ctx, r.Target, r.Name, contents)
+	if errors.Is(err, backup.ErrDamaged) && !contents.Repair { // the previous backup is damaged
+		contents.Repair = true
+		k.checker.markSaving(ctx, r.DockerName)
+		return k.Archive.Save(ctx, r.Target, r.Name, contents)
+	}
+	return saved, err
+}
+
 // savePaused saves a set of volumes with one timestamp, while the containers that write to them are
 // paused. It first uploads a draft of each volume, so that the pause lasts only while the latest
 // changes are read. If the drafts of all due volumes fail, savePaused pauses no container and
