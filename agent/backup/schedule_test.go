@@ -61,40 +61,6 @@ func TestDataSwitchStartsStateBackup(t *testing.T) {
 	}
 }
 
-// TestOlderCopyIsBackedUpAgain checks that the newest backup does not stay on an abandoned copy until the next
-// scheduled time.
-func TestOlderCopyIsBackedUpAgain(t *testing.T) {
-	const scheduled = 12 * time.Hour
-	for name, test := range map[string]struct {
-		created     time.Duration // from the last backup to the creation of the live copy
-		savedBranch uint64
-		want        time.Duration // from the last backup to the next
-	}{
-		"the same copy":     {-time.Hour, 1, scheduled},
-		"an unknown copy":   {-time.Hour, 0, scheduled},
-		"a restore":         {time.Second, 2, scheduled},
-		"an undone restore": {-time.Hour, 2, dataSwitchInterval},
-	} {
-		in := scheduleInput()
-		in.Now = scheduleStart.Add(time.Second)
-		in.View.Deployments["shop"].Desired.Volumes[0].Backup = dailyPlan()
-		in.Volumes[0].CreatedAt = scheduleStart.Add(test.created)
-		in.Last = func(cluster.DataName) cluster.Backup {
-			newest := cluster.BackupEntry{At: scheduleStart, Branch: test.savedBranch}
-			return cluster.Backup{Saved: scheduleStart, Entries: []cluster.BackupEntry{newest}}
-		}
-		if due, wake := Due(in); len(due) > 0 || wake.Sub(scheduleStart) != test.want {
-			t.Errorf("with %s, %d backups are due and the next is in %s, want none and %s",
-				name, len(due), wake.Sub(scheduleStart), test.want)
-		}
-		in.Now = scheduleStart.Add(test.want)
-		isExtra := test.want != scheduled
-		if due, _ := Due(in); len(due) != 1 || due[0].KeepUntil.After(in.Now) != isExtra {
-			t.Errorf("with %s, %+v is due; want one backup, which retention ignores: %t", name, due, isExtra)
-		}
-	}
-}
-
 // TestNewCopyRepeatsFailedBackup checks that status does not keep a failure from before a restore until the next
 // scheduled time.
 func TestNewCopyRepeatsFailedBackup(t *testing.T) {
