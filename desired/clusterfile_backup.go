@@ -36,9 +36,11 @@ type Backup struct {
 // BackupTarget is a place that stores backups. Exactly one of Path, S3 and SFTP is set.
 type BackupTarget struct {
 	Name string
-	Path string      // a directory on each node, such as a mounted file system
-	S3   *S3Target   `json:",omitempty"`
-	SFTP *SFTPTarget `json:",omitempty"`
+	Path string // a directory on each node, such as a mounted file system
+	// Local accepts a Path that is on a node's own disk.
+	Local bool        `json:",omitempty"`
+	S3    *S3Target   `json:",omitempty"`
+	SFTP  *SFTPTarget `json:",omitempty"`
 	// Password is the secret from which the passwords of the target's repositories are derived. It
 	// is an armored age file, encrypted to the cluster's public key. If it is "", the cluster's
 	// default password is used.
@@ -236,6 +238,7 @@ func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 	t := BackupTarget{Name: e.key}
 	ok := rep.fields(e.value, here, map[string]func(entry, string){
 		"path":               func(e entry, name string) { t.Path = readHostDirectory(e.value, name, rep) },
+		"local":              func(e entry, name string) { t.Local = rep.boolean(e.value, name) },
 		"s3":                 func(e entry, name string) { t.S3 = readS3(e.value, name, rep) },
 		"sftp":               func(e entry, name string) { t.SFTP = readSFTP(e.value, name, rep) },
 		"password":           func(e entry, name string) { t.Password = readPassword(e.value, name, rep) },
@@ -250,6 +253,9 @@ func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 	}
 	if ok && places != 1 {
 		rep.addf(e.line, here, "must have exactly one of path, s3 and sftp")
+	}
+	if t.Local && e.value.child("path") == nil {
+		rep.addf(e.line, join(here, "local"), "applies only to a target with path: remove it")
 	}
 	return t
 }

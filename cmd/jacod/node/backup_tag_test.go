@@ -21,7 +21,7 @@ func TestBackupTags(t *testing.T) {
 	n.waitLeader(t)
 	repo := rig.Must[*rig.Repo](t)(git.Clone(t.Context(), result.Repo, ""))
 	commit := rig.Must[string](t)(repo.CommitFiles(t.Context(), map[string]string{
-		"cluster.yaml":                  "backup:\n  targets: {main: {path: " + t.TempDir() + "}}\n",
+		"cluster.yaml":                  "backup:\n  targets: {main: {local: true, path: " + t.TempDir() + "}}\n",
 		"deployments/blog/compose.yaml": "services: {web: {image: 'web:1'}}\n",
 		"deployments/shop/compose.yaml": "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: {x-jaco-backup: {schedule: '0 3 * * *'}}}\n",
 	}, rig.CommitOptions{Message: "Deploy", Key: alice}))

@@ -22,7 +22,7 @@ func TestRestoreAfterRotation(t *testing.T) {
 	f, folder := newSignedFleet(t, ""), filepath.Join(t.TempDir(), "backups")
 	foreign := encrypt(t, rig.Must[string](t)(f.node.client.Recipient(t.Context(), "shop")), "for another recipient")
 	f.commit("root", files{"cluster.yaml": fmt.Sprintf(
-		"backup:\n  targets: {broken: {path: /unused, password: %q}, main: {path: %s}}\n  cluster: {to: main, schedule: \"0 0 29 2 *\"}\n", foreign, folder)})
+		"backup:\n  targets: {broken: {path: /unused, password: %q}, main: {local: true, path: %s}}\n  cluster: {to: main, schedule: \"0 0 29 2 *\"}\n", foreign, folder)})
 	f.push()
 	// backedUpWith waits for a backup with the current password, and returns that password and its repository.
 	backedUpWith := func() (password, repository string) {

@@ -241,7 +241,7 @@ func backedUpAfter(t *testing.T, prepare func(*testNode), environments ...string
 	n.retireAnchor(t, repo, alice, result.Anchor)
 	folder := filepath.Join(t.TempDir(), "backups")
 	files := map[string]string{
-		"cluster.yaml": "backup:\n  targets: {main: {path: " + folder + "}}\n  cluster: {schedule: \"0 * * * *\"}\n",
+		"cluster.yaml": "backup:\n  targets: {main: {local: true, path: " + folder + "}}\n  cluster: {schedule: \"0 * * * *\"}\n",
 	}
 	for _, name := range environments {
 		files["deployments/shop/env/"+name+"/compose.yaml"] = "services: {web: {image: 'web:1'}}\n"

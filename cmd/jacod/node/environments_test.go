@@ -36,7 +36,7 @@ func TestInitEnvironments(t *testing.T) {
 	}
 	push(map[string]string{
 		"cluster.yaml":                      "not: valid\n",
-		"clusters/prod.yaml":                "backup:\n  targets: {main: {path: " + t.TempDir() + "}}\n",
+		"clusters/prod.yaml":                "backup:\n  targets: {main: {local: true, path: " + t.TempDir() + "}}\n",
 		"deployments/shop/compose.yaml":     "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: {x-jaco-backup: {schedule: '0 3 * * *'}}}\n",
 		"deployments/shop/env/prod/.env":    "A=1\n",
 		"deployments/shop/env/staging/.env": "A=1\n",

@@ -78,7 +78,7 @@ func (f *signedFleet) pushAsPlanned(deployment, text string) {
 }
 
 func (f *signedFleet) addBackupTarget() {
-	f.commit("root", files{"cluster.yaml": "backup: {targets: {nas: {path: " + f.t.TempDir() + "}}}\n"})
+	f.commit("root", files{"cluster.yaml": "backup: {targets: {nas: {local: true, path: " + f.t.TempDir() + "}}}\n"})
 }
 
 func TestVolumeNameDoesNotAllowRestore(t *testing.T) {

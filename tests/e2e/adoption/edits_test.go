@@ -27,7 +27,7 @@ func TestBackupAndRestoreAfterTheImport(t *testing.T) {
 	const push = "git add -A && git commit -qS -m edit && git push -q && jaco status --wait"
 
 	const backup = "x-jaco-backup: {schedule: '0 3 * * *', pause: true}"
-	h.Run(fmt.Sprintf("mkdir %[1]q && echo 'backup: {targets: {disk: {path: %[1]s}}}' >> cluster.yaml", filepath.Join(h.Rig.Dir, "backups")))
+	h.Run(fmt.Sprintf("mkdir %[1]q && echo 'backup: {targets: {disk: {local: true, path: %[1]s}}}' >> cluster.yaml", filepath.Join(h.Rig.Dir, "backups")))
 	h.Run(fmt.Sprintf(`sed -i "%s" deployments/db/compose.yaml`,
 		`s|driver: local|&\n    `+backup+"|; s|./uploads:/uploads|{type: bind, source: ./uploads, target: /uploads, "+backup+"}|"))
 	if plan := h.Run("jaco status plan"); strings.Contains(plan, "no effect") {

@@ -117,7 +117,7 @@ func TestAdoptedVolume(t *testing.T) {
 		t.Helper()
 		h.Run(fmt.Sprintf("sed -i -E %q deployments/crm-prod/*jaco.yaml && git add -A && git commit -qS -m edit && git push -q && jaco status --wait", script))
 	}
-	h.Run(fmt.Sprintf("mkdir %[1]q && echo 'backup: {targets: {disk: {path: %[1]s}}}' >> cluster.yaml", target))
+	h.Run(fmt.Sprintf("mkdir %[1]q && echo 'backup: {targets: {disk: {local: true, path: %[1]s}}}' >> cluster.yaml", target))
 	h.Run(`echo "    {x-jaco-node: ` + second.Name() + `, x-jaco-backup: {schedule: '0 3 * * *', pause: true}}" >> deployments/crm-prod/compose.yaml`)
 	edit("s/external: true, //; s/, x-jaco-home: [a-z0-9-]+//; /^services:$/{N;/name: db/{N;N;d}}")
 	h.Run("git tag -s -m now backup/crm-prod/first && git push -q origin backup/crm-prod/first")

@@ -31,7 +31,7 @@ func withVolume(options string) string {
 const onDemand = `x-jaco-backup: {schedule: "0 0 29 2 *"}`
 
 func (c *adviceCluster) target() string {
-	return fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(c.t.TempDir(), "nas"))
+	return fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s}}}\n", filepath.Join(c.t.TempDir(), "nas"))
 }
 
 // trust pushes a new trust.yaml, which ends with the given text.

@@ -65,7 +65,7 @@ func TestBackups(t *testing.T) {
 	secret := rig.Must[string](t)(stage.Encrypt(recipient, []byte(s3.SecretKey)))
 	chat := c.NewChat(t)
 	c.Deploy(map[string]string{
-		"cluster.yaml": notifying(chat) + fmt.Sprintf("backup:\n  targets:\n    nas: {path: %s}\n    main:\n      s3:\n        endpoint: http://%s\n        insecure: true\n        bucket: %s\n        access_key: %s\n        secret_key: |\n          %s\n",
+		"cluster.yaml": notifying(chat) + fmt.Sprintf("backup:\n  targets:\n    nas: {local: true, path: %s}\n    main:\n      s3:\n        endpoint: http://%s\n        insecure: true\n        bucket: %s\n        access_key: %s\n        secret_key: |\n          %s\n",
 			nas, s3.Addr, s3.Bucket, s3.AccessKey, strings.ReplaceAll(strings.TrimSpace(secret), "\n", "\n          ")),
 		stage.Path("shop"): compose("", ""),
 	})

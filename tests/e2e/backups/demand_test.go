@@ -36,7 +36,7 @@ func TestBackupsOnDemand(t *testing.T) {
 	dir := t.TempDir()
 	c.Check(os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))
 	commit := c.Deploy(map[string]string{
-		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {path: %[1]s/nas}\n    broken: {path: %[1]s/file/nas}\n", dir),
+		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {local: true, path: %[1]s/nas}\n    broken: {local: true, path: %[1]s/file/nas}\n", dir),
 		stage.Path("shop"): guarded("one", "nas"),
 	})
 	c.Settle(settleTime)

@@ -34,7 +34,7 @@ rules:
 			stage.Image+":1", volume, replicas, options)
 	}
 	commit := c.Deploy(map[string]string{
-		"cluster.yaml":                           fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
+		"cluster.yaml":                           fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
 		"deployments/shop/env/prod/compose.yaml": compose(1, "data", `x-jaco-backup: {schedule: "0 0 29 2 *"}`),
 	})
 	c.Check(os.WriteFile(dataFile(t, c, "shop"), []byte("production's customers"), 0o600))

@@ -40,7 +40,7 @@ func TestFailover(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))}})
 	chat := c.NewChat(t)
 	c.Deploy(map[string]string{
-		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas")) + notifying(chat),
+		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s}}}\n", filepath.Join(t.TempDir(), "nas")) + notifying(chat),
 		stage.Path("shop"): failingOver,
 	})
 	c.Settle(settleTime)

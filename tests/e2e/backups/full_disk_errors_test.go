@@ -63,7 +63,7 @@ func TestRequestsFailOnAFullDisk(t *testing.T) {
 		},
 	})
 	chat := c.NewChat(t)
-	target := fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas"))
+	target := fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s}}}\n", filepath.Join(t.TempDir(), "nas"))
 	const route = `routes: [{domain: shop.example.com, service: web, port: 8080, tls: "off"}]` + "\n"
 	for _, release := range []string{"one", "two"} {
 		c.Deploy(map[string]string{

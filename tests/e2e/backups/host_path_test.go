@@ -99,7 +99,7 @@ func allowPaths(t *testing.T, c *stage.Cluster, dir string, paths ...string) {
 	trust := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(c.Repo.Dir, "trust.yaml"))))
 	c.Deploy(map[string]string{"trust.yaml": strings.Replace(trust, "version: 1", "version: 2", 1) +
 		"allow: [{deployment: shop, privileges: ['bind:" + strings.Join(paths, "', 'bind:") + "']}]\n"})
-	c.Deploy(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", dir)})
+	c.Deploy(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s/nas}}}\n", dir)})
 }
 
 // TestDatabaseInHostPath dumps a database before an update, converts and moves it in one commit, and then

@@ -45,7 +45,7 @@ type story struct {
 func newStory(t *testing.T, compose string) *story {
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))}})
 	s := &story{Cluster: c, t: t, nas: filepath.Join(t.TempDir(), "nas")}
-	c.Deploy(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", s.nas), stage.Path("shop"): compose})
+	c.Deploy(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s}}}\n", s.nas), stage.Path("shop"): compose})
 	c.Settle(settleTime)
 	s.client = startClient(t, c.Rig.Nodes)
 	s.awaitWrite()

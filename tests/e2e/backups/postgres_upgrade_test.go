@@ -63,7 +63,7 @@ func TestPostgresUpgrade(t *testing.T) {
 		t.Helper()
 		rig.Eventually(t, settleTime, "the client to write", func(context.Context) (bool, string) { return rows() != after, "" }, c)
 	}
-	c.Commit(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas"))})
+	c.Commit(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s}}}\n", filepath.Join(t.TempDir(), "nas"))})
 	deploy("old", "", 1)
 	awaitWrites("0")
 

@@ -24,7 +24,7 @@ volumes:
     x-jaco-backup: {schedule: "0 0 29 2 *", pause: true}
 `
 	commit := c.Deploy(map[string]string{
-		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
+		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
 		stage.Path("shop"): compose,
 	})
 	b.put(t, "saved")

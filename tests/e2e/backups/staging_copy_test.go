@@ -34,7 +34,7 @@ func TestCopyDumpToStaging(t *testing.T) {
 	postgres := rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Images: []rig.Image{postgres}})
 	c.Deploy(map[string]string{
-		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", c.Rig.Dir),
+		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s/nas}}}\n", c.Rig.Dir),
 		stage.Path("shop"): dumpedShop,
 	})
 	shell := c.NewShell(t, c.Any(), c.Alice, c.Repo)

@@ -96,7 +96,7 @@ func TestVerification(t *testing.T) {
 	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Images: []rig.Image{postgresWithInit(t)}})
 	c.Deploy(map[string]string{
-		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {path: %s}\n", filepath.Join(t.TempDir(), "nas")),
+		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {local: true, path: %s}\n", filepath.Join(t.TempDir(), "nas")),
 		stage.Path("shop"): fmt.Sprintf(verifyCompose, ""),
 	})
 	// query waits until sql returns want in a db container other than notIn, and returns that
@@ -175,7 +175,7 @@ volumes:
 	}
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Images: []rig.Image{postgresWithInit(t)}})
 	c.Deploy(map[string]string{
-		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {path: %s}\n", filepath.Join(t.TempDir(), "nas")),
+		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {local: true, path: %s}\n", filepath.Join(t.TempDir(), "nas")),
 		stage.Path("shop"): compose(settings),
 		stage.Path("old"):  compose(strings.Replace(settings, "--clean --if-exists ", "", 1)),
 	})

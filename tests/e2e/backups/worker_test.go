@@ -88,7 +88,7 @@ func TestWorkerHoldsOnlyItsOwnSecrets(t *testing.T) {
 backup:
   cluster: {to: nas, schedule: "* * * * *"}
   targets:
-    nas: {path: %s, password: %q, previous_passwords: [%s]}
+    nas: {local: true, path: %s, password: %q, previous_passwords: [%s]}
     main: {s3: {endpoint: %q, insecure: true, bucket: %s, access_key: %s, secret_key: %q}}
 `, registry, nas, password, previous, s3.Addr, s3.Bucket, s3.AccessKey, secretKey)
 	}

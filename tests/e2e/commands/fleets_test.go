@@ -79,7 +79,7 @@ func newFleet(t *testing.T, kind fleetKind) *fleet {
 	if kind.hasStranger {
 		f.mallory = f.newPerson(c.NewKey("mallory"))
 	}
-	f.write("cluster.yaml", fmt.Sprintf("networks:\n  proxy: {internal: true}\nbackup:\n  targets: {nas: {path: %q}}\n", f.backupTarget()))
+	f.write("cluster.yaml", fmt.Sprintf("networks:\n  proxy: {internal: true}\nbackup:\n  targets: {nas: {local: true, path: %q}}\n", f.backupTarget()))
 	f.write("trust.yaml", f.read("trust.yaml")+"allow:\n  - {deployment: blog, privileges: [\"network:proxy\"]}\n")
 	f.raiseVersion()
 	f.pushPolicy()

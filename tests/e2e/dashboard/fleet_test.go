@@ -108,7 +108,7 @@ func newFleet(t *testing.T) *fleet {
 	c.MeshReady(deployTime)
 	f := &fleet{suite: &suite{Cluster: c, bob: c.NewKey("bob")}, files: map[string]string{}}
 	f.commit("Let bob sign", map[string]string{"trust.yaml": trust, "keys/bob.pub": f.bob.Public})
-	const backups = "backup:\n  recovery_keys: []\n  cluster: {schedule: \"@daily\"}\n  targets:\n    nas: {path: %s}\n"
+	const backups = "backup:\n  recovery_keys: []\n  cluster: {schedule: \"@daily\"}\n  targets:\n    nas: {local: true, path: %s}\n"
 	settings := fmt.Sprintf(backups, filepath.Join(t.TempDir(), "nas"))
 	f.commit("Back up to the NAS", map[string]string{"cluster.yaml": settings})
 	for _, file := range rig.Must[*txtar.Archive](t)(txtar.ParseFile("testdata/fleet.txtar")).Files {

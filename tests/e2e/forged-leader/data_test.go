@@ -96,7 +96,7 @@ func newDataTrial(t *testing.T) *dataTrial {
 	s.liar = s.Leader()
 	honest := slices.DeleteFunc(s.Members(), func(m stage.Member) bool { return m.Name() == s.liar.Name() })
 	s.commit = s.Deploy(map[string]string{
-		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
+		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
 		stage.Path("shop"): database(stage.Image+":1", honest[0].Name()),
 	})
 	s.Settle(settleTimeout)

@@ -92,7 +92,7 @@ func deployExample(t *testing.T) *fleet {
 	files := maps.Clone(f.example)
 	maps.DeleteFunc(files, func(name, _ string) bool { return !strings.HasPrefix(name, "deployments/") })
 	maps.Copy(files, map[string]string{
-		"cluster.yaml":                   f.example["cluster.yaml"] + fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
+		"cluster.yaml":                   f.example["cluster.yaml"] + fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
 		"deployments/monitoring/.env":    "PROMETHEUS_IMAGE=prometheus:1\nGRAFANA_IMAGE=grafana:1\n",
 		"deployments/node-exporter/.env": "NODE_EXPORTER_IMAGE=exporter:1\n",
 		stage.Path("shop"):               shop,

@@ -38,7 +38,7 @@ func backUpFolder(m *month) {
 	m.mustPrint("jaco status backups", row+` +- +no backup`)
 	before := m.Started("shop")
 
-	m.openYAML("cluster.yaml").set("backup", fmt.Sprintf(`{targets: {nas: {path: %s/nas, password: %q}}, cluster: {schedule: "*/30 * * * *"}}`,
+	m.openYAML("cluster.yaml").set("backup", fmt.Sprintf(`{targets: {nas: {local: true, path: %s/nas, password: %q}}, cluster: {schedule: "*/30 * * * *"}}`,
 		m.Rig.Dir, m.alice.Run("echo the password of the backups | jaco bootstrap secret backup 2>/dev/null")))
 	m.openYAML("cluster.yaml").set("backup.recovery_keys", fmt.Sprintf("[%q]", strings.TrimSpace(m.Alice.Public)))
 	m.openYAML(m.shop.file("compose.yaml")).set("services.db.volumes",

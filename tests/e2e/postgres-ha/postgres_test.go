@@ -104,7 +104,7 @@ func (r *recipe) copyExample(name string, edits ...string) {
 
 func (r *recipe) deploy() {
 	r.copyExample("pg")
-	r.Check(r.Repo.Write(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {path: %s/nas}}}\n", r.Rig.Dir)}))
+	r.Check(r.Repo.Write(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s/nas}}}\n", r.Rig.Dir)}))
 	r.follow("Deploy")
 	r.client.uri = find(r.t, page, `(postgres://\S+)`)
 	r.client.use(r.RunningContainer("pg", "client"))

@@ -99,7 +99,7 @@ func newDatabases(t *testing.T) *databases {
 	d.owner.Write(map[string]string{
 		"target.yaml": "path: " + filepath.Join(t.TempDir(), "nas") + "\n",
 	})
-	d.owner.Run(`echo "backup: {targets: {nas: {$(cat ~/target.yaml)}}, cluster: {schedule: '* * * * *'}}" > cluster.yaml`)
+	d.owner.Run(`echo "backup: {targets: {nas: {local: true, $(cat ~/target.yaml)}}, cluster: {schedule: '* * * * *'}}" > cluster.yaml`)
 	return d
 }
 

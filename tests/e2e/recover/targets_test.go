@@ -41,7 +41,7 @@ func (p *targets) all(seal func(string) string) map[string]map[string]any {
 	_, hostKey, _ := strings.Cut(strings.TrimSpace(p.ssh.KnownHosts), " ")
 	key := rig.Must[[]byte](p.T)(os.ReadFile(p.ssh.ClientKey))
 	return map[string]map[string]any{
-		"nas": {"path": filepath.Join(p.directory, "nas")},
+		"nas": {"path": filepath.Join(p.directory, "nas"), "local": true},
 		"s3": {"s3": map[string]any{
 			"endpoint": p.s3.Addr, "insecure": true, "bucket": p.s3.Bucket, "access_key": p.s3.AccessKey, "secret_key": seal(p.s3.SecretKey),
 		}},

@@ -81,7 +81,7 @@ const webRoute = "routes:\n  - {domain: %s, service: web, port: 8080, tls: off}\
 // backupSettings takes the target's directory and a recovery key.
 const backupSettings = `backup:
   targets:
-    nas: {path: %s}
+    nas: {local: true, path: %s}
   cluster: {schedule: "0 0 29 2 *"}
   recovery_keys: [%q]
 `

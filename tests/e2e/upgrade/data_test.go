@@ -38,7 +38,7 @@ volumes:
 `, stage.Image, restore)
 	}
 	f := newRolling(t, old, 2)
-	target := filepath.Join(t.TempDir(), "nas")
+	target := filepath.Join(rig.MountedDir(t), "nas") // release 0.8.0 refuses the field local
 	f.Deploy(map[string]string{
 		"cluster.yaml": fmt.Sprintf(`backup:
   targets: {nas: {path: %s}}

@@ -100,3 +100,12 @@ func (d *Daemon) Wipe(ctx context.Context) error {
 	}
 	return nil
 }
+
+// MountedDir returns a temporary directory that is not on the disk of any node, as if a file server were mounted there.
+// Its files are in memory. It needs no root.
+func MountedDir(t TB) string {
+	t.Helper()
+	directory := Must[string](t)(os.MkdirTemp("/dev/shm", "jaco-test-"))
+	t.Cleanup(func() { _ = os.RemoveAll(directory) })
+	return directory
+}

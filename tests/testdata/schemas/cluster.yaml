@@ -18,6 +18,7 @@ backup:
     keep: {last: 5, weekly: 4, monthly: 6, yearly: 1}
   recovery_keys: [ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILnD073/LaAZGfGollySDp+0KxgKGpTLRmdpbBSpb/Q6]
   targets:
+    disk: {path: /srv/backups, local: true}
     bucket:
       s3: {endpoint: s3.example.com, bucket: backups, prefix: jaco/, region: eu, access_key: id, secret_key: "-----BEGIN AGE ENCRYPTED FILE-----", insecure: false}
       password: "-----BEGIN AGE ENCRYPTED FILE-----"

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/agent/backup"
@@ -52,30 +51,14 @@ func (a *Store) expect(ctx context.Context, t *desired.BackupTarget, place *arch
 	if t.Path == "" || place.Repository != "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, mountCheckTimeout)
-	defer cancel()
-	done := make(chan error, 1)
-	go func() { // a system call on a dead file server cannot be interrupted
+	return checkMount(ctx, t, func() error {
 		point, err := docker.UnmountedAbove(a.fstab, t.Path)
 		if point != "" {
-			err = fmt.Errorf("%s is listed in %s but is not mounted on this node; run: mount %[1]s", point, a.fstab)
+			return fmt.Errorf("%s is listed in %s but is not mounted on this node; run: mount %[1]s", point, a.fstab)
 		}
-		done <- err
-	}()
-	var err error
-	select {
-	case err = <-done:
-	case <-ctx.Done():
-		err = fmt.Errorf("check the mounts above %s: %w", t.Path, ctx.Err())
-	}
-	if err != nil {
-		return markedError{fmt.Errorf("target %s: %w", t.Name, err), backup.ErrTargetUnavailable}
-	}
-	return nil
+		return err
+	})
 }
-
-// mountCheckTimeout bounds the wait for a file server that does not answer.
-const mountCheckTimeout = time.Minute
 
 // wrongRepositoryError adds the remedies to an archive.ErrWrongRepository.
 func wrongRepositoryError(t *desired.BackupTarget, err error) error {

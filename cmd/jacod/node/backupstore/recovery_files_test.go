@@ -91,7 +91,7 @@ func TestRecoveryFileInTargetsOfVolumes(t *testing.T) {
 	f.saveFile(f.Store, archivedVolume, "rows")
 	volumes := *f.target
 	unused := desired.BackupTarget{Name: "unused", Path: t.TempDir()}
-	f.target = &desired.BackupTarget{Name: "state", Path: t.TempDir()}
+	f.target = &desired.BackupTarget{Name: "state", Path: t.TempDir(), Local: true}
 	f.settings.Targets = []desired.BackupTarget{volumes, *f.target, unused}
 	f.settings.Cluster = &desired.VolumeBackup{Target: "state"}
 	alice := f.addRecoveryKey()

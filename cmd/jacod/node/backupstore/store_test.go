@@ -37,7 +37,7 @@ var archivedVolume = cluster.DataName{Deployment: "shop", Volume: "data"}
 func newArchiveFixture(t *testing.T) *archiveFixture {
 	t.Helper()
 	f := &archiveFixture{t: t, nas: t.TempDir(), passwords: []string{"first"}}
-	f.target = &desired.BackupTarget{Name: "nas", Path: filepath.Join(f.nas, "jaco")}
+	f.target = &desired.BackupTarget{Name: "nas", Path: filepath.Join(f.nas, "jaco"), Local: true}
 	f.Store = NewForAgent(Config{
 		Cluster: "c1", Directory: t.TempDir(), Records: func() []cluster.Backup { return f.records },
 		Secrets: fixtureSecrets{f: f},
