@@ -14,9 +14,10 @@ func (w *encoder) volume(v Volume) *jacov1.Volume {
 		Generation: v.Generation, Source: v.Source, Step: string(v.Step), SteppedAt: w.time(v.SteppedAt), Copied: v.Copied, Problem: w.text(v.Problem),
 		Fenced: v.Fenced, Restored: w.time(v.Restored),
 		Origin: string(v.Origin), Parent: w.text(v.Parent), AsOf: w.time(v.AsOf), Branch: v.Branch, Written: v.Written, Path: w.text(v.Path),
-		Binding: w.binding(v.Binding),
-		Backing: w.backing(v.Backing),
-		Empty:   v.Empty,
+		Binding:  w.binding(v.Binding),
+		Backing:  w.backing(v.Backing),
+		Empty:    v.Empty,
+		Ancestry: w.ancestry(v.Ancestry),
 	}
 }
 
@@ -73,6 +74,7 @@ func (r *decoder) volume(m *jacov1.Volume) Volume {
 		},
 		Lineage: Lineage{
 			Origin: Origin(m.GetOrigin()), Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()), Branch: m.GetBranch(), Written: m.GetWritten(), Path: m.GetPath(),
+			Ancestry: r.ancestry(m.GetAncestry()),
 		},
 		Binding: r.binding(m.GetBinding()),
 		Backing: r.backing(m.GetBacking()),

@@ -31,6 +31,9 @@ type Lineage struct {
 	// restore, a failover and a return to a superseded copy each start a new branch. Only the
 	// scheduler assigns branches, never a node's report. 0 means unknown.
 	Branch uint64
+	// Ancestry lists the earlier branches whose writes the copy has. Unlike Origin, Parent and AsOf, it
+	// survives a move. Read it with Volume.Forks.
+	Ancestry Ancestry
 	// Written reports that a replica may have written to the copy since it was created.
 	Written bool
 	// Path is where Volume.Service last mounted a named volume.

@@ -337,6 +337,7 @@ func inputOf(snap *cluster.Snapshot, w *workspace, view *verified.View, now time
 		Services: w.records, Deployments: w.statuses, Mesh: snap.MeshNodes(), Slices: snap.Slices(),
 		Volumes: snap.Volumes(), Inventories: snap.Inventories(), Requests: snap.TagRequests(), Backups: snap.Backups(),
 		BackupResults: snap.BackupResults(), HostPaths: snap.HostPaths(),
+		OmitsAncestry: snap.Format() < cluster.FormatRelease9,
 	}
 	if meta := snap.Meta(); meta != nil {
 		in.ClusterID, in.Pool, in.Era = meta.ID, meta.Pool, meta.Era()

@@ -39,35 +39,40 @@ func RestoreSource(deployment string, v *desired.Volume) cluster.DataName {
 	return cluster.DataName{Deployment: deployment, Volume: v.Name}
 }
 
+// DescribeSelection names the backup that an x-jaco-restore line with a time selects, without a list of backups.
+func DescribeSelection(r *desired.VolumeRestore) string {
+	if r.Exact {
+		return "the backup of " + r.Started.UTC().Format(time.DateTime) + " UTC"
+	}
+	return "the newest good backup up to " + r.At.UTC().Format("2006-01-02 15:04") + " UTC"
+}
+
 // ChooseFailover returns the index of the backup from which to restore a volume whose node was
 // lost, or -1. The entries are sorted newest first.
 //
-// It selects the newest backup of this cluster that meets one of these conditions:
-//   - The backup has the same Lineage.Branch (history of writes) as the lost copy.
-//   - The lost copy was itself restored from the backup.
-//   - The backup has no recorded branch, and is not older than notBefore.
+// It selects this cluster's newest backup in the history of the lost copy. A backup without a recorded branch also
+// qualifies, unless it is older than notBefore.
 //
 // It skips backups that failed verification, and backups dated more than cluster.BackupClockSlack in the future.
 func ChooseFailover(entries []cluster.BackupEntry, lost *cluster.Volume, notBefore, now time.Time) int {
 	return slices.IndexFunc(entries, func(e cluster.BackupEntry) bool {
-		switch {
-		case e.Cluster != "" || e.Verification == cluster.VerificationFailed || e.At.After(now.Add(cluster.BackupClockSlack)):
+		if e.Cluster != "" || e.Verification == cluster.VerificationFailed || e.At.After(now.Add(cluster.BackupClockSlack)) {
 			return false
-		case e.Branch == 0:
-			return !e.At.Before(notBefore)
 		}
-		return e.Branch == lost.Branch || lost.Origin == cluster.OriginBackup && e.At.Equal(lost.AsOf)
+		return e.RelationTo(lost).InHistory() || e.Branch == 0 && !e.At.Before(notBefore)
 	})
 }
 
-// FailoverAge returns the period of writes that a failover to a backup hides, for comparison with max_age. If the lost
-// copy was restored from that backup, the period starts at the restore.
+// FailoverAge returns the period of writes that a failover to a backup hides, for comparison with max_age. The time
+// between a restored backup and its restore does not count, because the lost copy has no writes from that time.
 func FailoverAge(backup time.Time, lost *cluster.Volume, lostAt time.Time) time.Duration {
-	isRestoredFrom := lost.Origin == cluster.OriginBackup && backup.Equal(lost.AsOf)
-	if isRestoredFrom && lost.CreatedAt.After(backup) {
-		return lostAt.Sub(lost.CreatedAt)
+	age := lostAt.Sub(backup)
+	for _, fork := range lost.Forks() {
+		if !backup.After(fork.Until) && fork.ResumedAt.After(fork.Until) {
+			age -= fork.ResumedAt.Sub(fork.Until)
+		}
 	}
-	return lostAt.Sub(backup)
+	return age
 }
 
 // BackupNames returns the names under which the backups of a volume are stored: the current name

@@ -23,7 +23,7 @@ func (v *View) switchTo(deployment string, current *desired.Volume, engine strin
 // keptCopyAdvice returns how to return to the copy from before a restore, or nil. That copy is the best source if the
 // restored data is lost, and its newest good backup is older than the backup that the restore had selected.
 func (w *Witness) keptCopyAdvice(deployment string, v *desired.Volume, entries []cluster.BackupEntry, good cluster.BackupEntry) *Remedy {
-	if !v.Restores() || v.Restore.Volume != "" || good.Branch == 0 || good.Cluster != "" {
+	if !v.Restores() || v.Restore.Volume != "" {
 		return nil
 	}
 	if i, err := cluster.ChooseRestore(entries, v.Restore, w.Cluster.ID, w.Now); err != nil || !entries[i].At.After(good.At) {
@@ -32,7 +32,8 @@ func (w *Witness) keptCopyAdvice(deployment string, v *desired.Volume, entries [
 	engine := v.EngineName(deployment)
 	for i := range w.Volumes {
 		o := &w.Volumes[i]
-		hasBackup := o.Branch == good.Branch && o.DockerName != engine && desired.BaseVolume(o.DockerName) == desired.BaseVolume(engine)
+		isKept := o.DockerName != engine && desired.BaseVolume(o.DockerName) == desired.BaseVolume(engine)
+		hasBackup := isKept && good.RelationTo(o) == cluster.RelationSame
 		if hasBackup && cluster.LiveCopy(w.Volumes, o.DockerName) == o && w.IsMember(o.Node) {
 			back := w.View.switchTo(deployment, v, o.DockerName)
 			back.Purpose = "return to " + o.DockerName + " on node " + o.Node + ", which has newer data than the last good backup"

@@ -193,27 +193,27 @@ func (p *planner) divergence(view *verified.View, old, next *cluster.Volume) *ti
 			return nil
 		}
 		_, chosen, err := p.chooseBackup(view, next.Deployment, v)
-		if err != nil || chosen.Cluster != "" || chosen.Branch != old.Branch && (chosen.Branch != 0 || old.Origin != "") {
+		predatesBranches := chosen.Cluster == "" && chosen.Branch == 0 && old.Origin == "" // release 0.2
+		if err != nil || !chosen.RelationTo(old).InHistory() && !predatesBranches {
 			return nil
 		}
 		return &chosen.At
 	}
-	if old.AsOf.IsZero() {
-		return nil
+	isMovedFrom := old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(was.Node, was.DockerName)
+	if isMovedFrom && old.Branch == was.Branch && !old.AsOf.IsZero() {
+		return &old.AsOf
 	}
-	// Check whether the change returns to the origin of the old copy: the source of its move, or
-	// the copy whose backup it was restored from.
+	// Check whether the change returns to a copy from whose backup the old copy descends.
 	record := view.BackupsOf(p.State.Backups, cluster.DataName{Deployment: next.Deployment, Volume: next.Name})
-	restoredFrom := func(e cluster.BackupEntry) bool {
+	for _, e := range record.Entries {
 		// The source of an earlier move has the same branch ID as the backup, but lacks the writes
 		// since that move.
 		movedBefore := was.State == cluster.VolumeSuperseded && was.Since.Before(e.At)
 		mayHaveMoved := p.State.Era.Recovered && e.At.Before(p.State.Era.Since) // a recovery can lose the record of a move
-		return e.At.Equal(old.AsOf) && e.Cluster == "" && e.Branch == was.Branch && !movedBefore && !mayHaveMoved
-	}
-	if old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(was.Node, was.DockerName) && old.Branch == was.Branch ||
-		old.Origin == cluster.OriginBackup && slices.ContainsFunc(record.Entries, restoredFrom) {
-		return &old.AsOf
+		isShared := e.RelationTo(old) == cluster.RelationAncestor && e.RelationTo(was).InHistory()
+		if isShared && !movedBefore && !mayHaveMoved {
+			return &e.At
+		}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package dryrun
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
+
+// errNotListed is the result of chooseBackup if only the node that restores the volume can find the backup.
+var errNotListed = errors.New("the cluster lists only some of the older backups")
 
 // chooseBackup returns the record of the backups that x-jaco-restore selects from, and the backup
 // that it would select now.
@@ -26,7 +30,11 @@ func (p *planner) chooseBackup(view *verified.View, deployment string, v *desire
 	entries := slices.DeleteFunc(slices.Clone(record.Listed()), func(e cluster.BackupEntry) bool {
 		return !p.State.View.Deployments[deployment].MayRestore(v.Engine, e.At)
 	})
-	i, err := view.ChooseRestore(deployment, v.Restore, entries, p.State.Witness(view).Cluster, p.Now)
+	era := p.State.Witness(view).Cluster
+	if cluster.MayOmit(record.Listed(), v.Restore, era.ID) {
+		return record, cluster.BackupEntry{}, errNotListed
+	}
+	i, err := view.ChooseRestore(deployment, v.Restore, entries, era, p.Now)
 	if err != nil {
 		return record, cluster.BackupEntry{}, err
 	}
@@ -92,6 +100,10 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 		name += ", which gets a copy of the data of " + source.String() + ","
 	}
 	record, chosen, err := p.chooseBackup(view, deployment, v)
+	if errors.Is(err, errNotListed) {
+		return fmt.Sprintf("volume %s will be restored into the new volume %s from %s; that backup was not checked, "+
+			"because %v; the restore fails unless the backup target has it", name, v.Engine, verified.DescribeSelection(v.Restore), err)
+	}
 	if err != nil {
 		return fmt.Sprintf("volume %s will be restored, but the cluster has no record of a matching backup (%v); "+
 			"the restore fails unless the backup target has one", name, err)
@@ -112,6 +124,12 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 	}); i >= 0 {
 		text += "; a newer verified backup is from " + record.Listed()[i].At.UTC().Format(time.RFC3339)
 	}
+	for _, doubt := range p.doubts(deployment, v, &record, &chosen) {
+		text += "; " + doubt.Text
+		if !doubt.Instead.IsZero() {
+			text += "; " + doubt.InsteadName + " is from " + doubt.Instead.UTC().Format(time.RFC3339)
+		}
+	}
 	if v.Restore.At.IsZero() {
 		text += "; `latest` takes a newer backup if one is complete by then"
 	} else if mayBeOvertaken(&record, v.Restore, chosen) {
@@ -124,6 +142,23 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 		text += fmt.Sprintf("; its services will be down during the restore (the last backup and its verification took %s)", took.Round(time.Second))
 	}
 	return text
+}
+
+// doubts returns the doubts that the restore command prints for a backup. The plan has no reports of missing URLs.
+func (p *planner) doubts(deployment string, v *desired.Volume, record *cluster.Backup, chosen *cluster.BackupEntry) []status.Doubt {
+	var live *cluster.Volume
+	if running, _ := p.inForce(deployment); running != nil && running.Volume(v.Name) != nil && v.Restore.Volume == "" {
+		live = cluster.LiveCopy(p.State.Volumes, running.EngineVolume(v.Name))
+	}
+	describe := func(e *cluster.BackupEntry) status.BackupEntry {
+		isOther := e.RelationTo(live) == cluster.RelationOther
+		return status.BackupEntry{At: e.At, Cluster: e.Cluster, Verification: e.Verification, OtherCopy: isOther}
+	}
+	var listed status.Backup
+	for _, e := range record.Listed() {
+		listed.Entries = append(listed.Entries, describe(&e))
+	}
+	return listed.Doubts(new(describe(chosen)), v.Restore.At.IsZero())
 }
 
 // mayBeOvertaken reports whether a restore by time may select a later backup than it selects from a record. A backup

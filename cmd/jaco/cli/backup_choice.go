@@ -10,7 +10,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -19,14 +18,20 @@ type BackupChoice struct {
 	status.BackupEntry
 	// Values lists the values of x-jaco-restore that select the backup, best first. JACO restores each value
 	// only once, so a repeated restore needs the next value.
-	Values   []string
-	Warnings []string
+	Values []string
+	Doubts []status.Doubt
+	// Unlisted is the user's selection, if status may not list the selected backup. The node then finds the backup in
+	// the target, and BackupEntry has only the backup's location.
+	Unlisted *desired.VolumeRestore
 }
 
 // ChooseBackup selects a backup of a volume. The parameter clusterID is "" for this cluster's backups.
 func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID string, now time.Time) (BackupChoice, error) {
 	if lost := b.Lost; lost != nil && wanted.At.IsZero() && clusterID == "" {
 		return followLostAdvice(b)
+	}
+	if mayOmit(b, *wanted, clusterID) {
+		return chooseUnlisted(b, wanted, clusterID), nil
 	}
 	listed := slices.DeleteFunc(slices.Clone(b.Entries), func(e status.BackupEntry) bool { return e.Cluster != clusterID })
 	var entries []cluster.BackupEntry
@@ -45,16 +50,7 @@ func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 		return BackupChoice{}, errors.New("no good backup matches the time in --backup")
 	}
 	c := BackupChoice{BackupEntry: listed[i]}
-	if wanted.At.IsZero() && i > 0 {
-		c.Warnings = append(c.Warnings, fmt.Sprintf("This skips the newer backup of %s (verification: %s).", terminal.TimeText(&listed[0].At), listed[0].Verification.Describe()))
-	}
-	if c.OtherCopy {
-		c.Warnings = append(c.Warnings, otherCopyWarning(b))
-	}
-	if b.MissingAfter != nil && c.At.After(*b.MissingAfter) {
-		c.Warnings = append(c.Warnings, "Warning: URLs went missing after "+terminal.TimeText(b.MissingAfter)+
-			", so this backup may not have their data.")
-	}
+	c.Doubts = b.Doubts(&c.BackupEntry, wanted.At.IsZero())
 	if b.Lost != nil && b.Lost.BackupAt != nil && b.Lost.BackupAt.Equal(c.At) && clusterID == "" {
 		c.Values = []string{b.Lost.Restore} // the cluster knows of more used values than status lists
 	}
@@ -72,43 +68,45 @@ func ChooseBackup(b *status.Backup, wanted *desired.VolumeRestore, clusterID str
 	return c, nil
 }
 
-// otherCopyWarning returns the warning for a backup that is not of the live copy. It names the newest good backup of
-// the live copy, if there is one.
-func otherCopyWarning(b *status.Backup) string {
-	warning := "Warning: this backup is of another copy than the one in use, so earlier writes may be missing too."
-	if at, found := LastBackupOfLiveCopy(b); found {
-		return warning + " For the newest backup of the current data, pass --backup " + at.UTC().Format(SecondFormat)
+// mayOmit is like cluster.MayOmit, for the entries of a status.
+func mayOmit(b *status.Backup, wanted desired.VolumeRestore, clusterID string) bool {
+	var entries []cluster.BackupEntry
+	for _, e := range b.Entries {
+		entries = append(entries, cluster.BackupEntry{At: e.At, Cluster: e.Cluster})
 	}
-	return warning
+	wanted.Cluster = clusterID
+	return cluster.MayOmit(entries, &wanted, "")
 }
 
-// LastBackupOfLiveCopy returns the time of this cluster's newest good backup that is in the history of the live copy.
-func LastBackupOfLiveCopy(b *status.Backup) (_ time.Time, found bool) {
+// chooseUnlisted returns the values of x-jaco-restore for a backup that status may not list. It assumes that the backup
+// is stored under the same name and in the same target as the listed backup before it.
+func chooseUnlisted(b *status.Backup, wanted *desired.VolumeRestore, clusterID string) BackupChoice {
+	c := BackupChoice{Unlisted: wanted}
 	for _, e := range b.Entries {
-		if e.Cluster == "" && !e.OtherCopy && !e.Verification.Doubtful() {
-			return e.At, true
+		if e.Cluster != clusterID {
+			continue
+		}
+		c.BackupEntry = status.BackupEntry{
+			Cluster: clusterID, Target: e.Target, FormerName: e.FormerName, NeedsFormerName: e.NeedsFormerName,
+		}
+		if e.At.Before(cmp.Or(wanted.Started, wanted.At.Add(time.Minute))) {
+			break
 		}
 	}
-	return time.Time{}, false
+	line := *wanted
+	line.Target = cmp.Or(c.Target, b.Target)
+	line.Volume = c.RestoreVolume()
+	line.Cluster = clusterID
+	c.Values = []string{line.Setting()}
+	return c
 }
 
-// LastBackupBeforeLoss returns the time of the last good backup from before a warning about missing URLs. It reports
-// false if there is no such warning or backup, or if no backup is newer.
-func LastBackupBeforeLoss(b *status.Backup) (_ time.Time, found bool) {
-	if b.MissingAfter == nil || b.Lost != nil {
-		return time.Time{}, false
+// Alternative returns the first doubt that names another backup, or nil. The user must then choose between the two.
+func (c *BackupChoice) Alternative() *status.Doubt {
+	if i := slices.IndexFunc(c.Doubts, func(d status.Doubt) bool { return !d.Instead.IsZero() }); i >= 0 {
+		return &c.Doubts[i]
 	}
-	hasNewer := false
-	for _, e := range b.Entries {
-		switch {
-		case e.Cluster != "" || e.Verification.Doubtful():
-		case e.At.After(*b.MissingAfter):
-			hasNewer = true
-		default:
-			return e.At, hasNewer
-		}
-	}
-	return time.Time{}, false
+	return nil
 }
 
 // RestoreCommand returns the command that restores the backup of a given time.
@@ -138,7 +136,7 @@ func followLostAdvice(b *status.Backup) (BackupChoice, error) {
 		c.BackupEntry = b.Entries[i]
 	}
 	if lost.Note != "" {
-		c.Warnings = append(c.Warnings, "Note: "+lost.Note+".")
+		c.Doubts = []status.Doubt{{Text: lost.Note}}
 	}
 	return c, nil
 }

@@ -119,33 +119,19 @@ func newVolumeRestore(st *status.Status, data dataArgument) (*volumeRestore, err
 
 func (r *volumeRestore) label() string { return r.deployment.DisplayName() + r.backups.Label() }
 
-// choose selects the backup. There is no default if URLs went missing before the newest backup, or if that backup is
-// of another copy, because the user may then want either the newest or an earlier backup.
+// choose selects the backup. There is no default if a doubt about the newest backup names an earlier backup, because
+// the user may then want either.
 func (r *volumeRestore) choose(wanted *desired.VolumeRestore, clusterID string, now time.Time) (err error) {
 	if r.choice, err = cli.ChooseBackup(r.backups, wanted, clusterID, now); err != nil {
 		return cli.WithHint(fmt.Errorf("cannot restore %s: %w", r.label(), err),
 			"To list the backups, run: jaco status backups "+r.deployment.DisplayName())
 	}
-	if isDefault := wanted.At.IsZero() && clusterID == ""; !isDefault {
+	doubt := r.choice.Alternative()
+	if isDefault := wanted.At.IsZero() && clusterID == ""; !isDefault || doubt == nil {
 		return nil
 	}
-	if before, found := cli.LastBackupBeforeLoss(r.backups); found {
-		why := fmt.Sprintf("URLs went missing after %s, so the newest backup may not have their data",
-			terminal.TimeText(r.backups.MissingAfter))
-		return r.choiceError(why, "the last backup from before that", before)
-	}
-	current, found := cli.LastBackupOfLiveCopy(r.backups)
-	if found && r.choice.OtherCopy && r.backups.Lost == nil {
-		const why = "the newest backup is of a copy that the service no longer uses"
-		return r.choiceError(why, "the last backup of the current data", current)
-	}
-	return nil
-}
-
-// choiceError returns an error with the commands for an earlier backup and for the newest backup.
-func (r *volumeRestore) choiceError(why, earlier string, at time.Time) error {
-	return cli.WithHint(fmt.Errorf("choose a backup of %s: %s", r.label(), why),
-		"To restore "+earlier+", run: "+cli.RestoreCommand(r.label(), at)+" --sign\n"+
+	return cli.WithHint(fmt.Errorf("choose a backup of %s, because the newest may be wrong: %s", r.label(), doubt.Text),
+		"To restore "+doubt.InsteadName+", run: "+cli.RestoreCommand(r.label(), doubt.Instead)+" --sign\n"+
 			"To restore the newest backup, run: "+cli.RestoreCommand(r.label(), r.choice.At)+" --sign")
 }
 
@@ -251,8 +237,14 @@ func (r *volumeRestore) edit(edit *composeedit.Restore, folder composeedit.Files
 
 func (r *volumeRestore) describeBackup() []string {
 	c := &r.choice
-	lines := []string{fmt.Sprintf("%s will be restored from the backup of %s UTC.", r.label(), c.At.UTC().Format(time.DateTime))}
+	selection := &desired.VolumeRestore{Started: c.At, Exact: true}
 	details := "Verification: " + c.Verification.Describe() + "."
+	if c.Unlisted != nil {
+		selection = c.Unlisted
+		details = "Status lists only some of the older backups, so this backup was not checked. " +
+			"The restore fails unless the target has it."
+	}
+	lines := []string{r.label() + " will be restored from " + verified.DescribeSelection(selection) + "."}
 	if c.Size > 0 {
 		details = "Size: " + terminal.SizeText(&c.Size) + ". " + details
 	}
@@ -268,7 +260,14 @@ func (r *volumeRestore) describeBackup() []string {
 			lines = append(lines, "If that folder has stricter rules, the plan names the approval or privilege that is missing.")
 		}
 	}
-	return append(lines, c.Warnings...)
+	for _, doubt := range c.Doubts {
+		line := "Warning: " + doubt.Text + "."
+		if !doubt.Instead.IsZero() {
+			line += " For " + doubt.InsteadName + ", pass --backup " + doubt.Instead.UTC().Format(cli.SecondFormat)
+		}
+		lines = append(lines, line)
+	}
+	return lines
 }
 
 // describeLoss returns what becomes of the writes after the backup, and which other data needs attention.

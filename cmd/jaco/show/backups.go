@@ -153,14 +153,28 @@ func printRestoreCommand(out io.Writer, c *status.Cluster, b *status.Backup) {
 	if b.Lost != nil && !b.Lost.Listed {
 		terminal.Println(out, terminal.Sanitize(fmt.Sprintf("The list may lack the newest backups of %s/%s: %s.", c.DisplayName(b.Deployment), b.Volume, b.Lost.Advice)), "  ")
 	}
-	label := c.DisplayName(b.Deployment) + b.Label()
-	if before, found := cli.LastBackupBeforeLoss(b); found {
-		fmt.Fprintf(out, "\nURLs went missing after %s. To restore the last backup of %s from before that, run:\n  %s\n",
-			terminal.TimeText(b.MissingAfter), terminal.Sanitize(label), terminal.Sanitize(cli.RestoreCommand(label, before)))
-	} else if b.Deployment != cluster.StateBackup && len(b.Entries) > 0 {
-		fmt.Fprintf(out, "\nTo restore %s, run this in a clone, with the time of any backup:\n  %s\n",
-			terminal.Sanitize(label), terminal.Sanitize(restoreCommand(c, b)))
+	label := terminal.Sanitize(c.DisplayName(b.Deployment) + b.Label())
+	if b.Deployment == cluster.StateBackup || len(b.Entries) == 0 {
+		return
 	}
+	if len(b.Kept) >= cluster.MaxKeptBackups {
+		fmt.Fprintf(out, "\nOnly some older backups of %s are listed. A time without seconds selects the newest stored "+
+			"backup up to that minute.\n", label)
+	}
+	command := "jaco bootstrap restore volume " + status.ShellQuote(label)
+	intro := "To restore " + label + ", run this in a clone, with the time of any backup:"
+	choice, err := cli.ChooseBackup(b, &desired.VolumeRestore{}, "", time.Now())
+	switch doubt := choice.Alternative(); {
+	case err != nil:
+		command += " --backup TIME"
+	case b.Lost != nil: // the advised backup may be from another cluster or volume
+	case doubt != nil:
+		intro = "The newest backup of " + label + " may be wrong: " + doubt.Text + ". To restore " + doubt.InsteadName + ", run:"
+		command = cli.RestoreCommand(label, doubt.Instead)
+	default:
+		command = cli.RestoreCommand(label, choice.At)
+	}
+	fmt.Fprintf(out, "\n%s\n  %s\n", intro, terminal.Sanitize(command))
 }
 
 // RenderBackups prints one line per volume. Wide output also shows how to restore each backup.
@@ -297,21 +311,4 @@ func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
 		)
 	}
 	return t.Flush()
-}
-
-// restoreCommand returns the command that restores a volume's newest good backup, preferably of its live copy. If
-// there is none, the command has a placeholder for the time.
-func restoreCommand(c *status.Cluster, b *status.Backup) string {
-	command := "jaco bootstrap restore volume " + status.ShellQuote(c.DisplayName(b.Deployment)+b.Label())
-	choice, err := cli.ChooseBackup(b, &desired.VolumeRestore{}, "", time.Now())
-	switch {
-	case err != nil:
-		return command + " --backup TIME"
-	case b.Lost != nil:
-		return command // the advised backup may be from another cluster or volume
-	}
-	if current, found := cli.LastBackupOfLiveCopy(b); found && choice.OtherCopy {
-		choice.At = current
-	}
-	return command + " --backup " + choice.At.UTC().Format(cli.SecondFormat)
 }

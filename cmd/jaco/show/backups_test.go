@@ -85,7 +85,9 @@ func TestRestoreCommandSkipsAnAbandonedCopy(t *testing.T) {
 		{At: noon.Add(-time.Hour)},
 	}}
 	const want = "jaco bootstrap restore volume shop/data --backup 2026-11-23T11:00:00"
-	if got := restoreCommand(&status.Cluster{}, b); got != want {
-		t.Errorf("restoreCommand = %q, want %q", got, want)
+	var out strings.Builder
+	printRestoreCommand(&out, &status.Cluster{}, b)
+	if !strings.Contains(out.String(), want) || !strings.Contains(out.String(), "of another copy") {
+		t.Errorf("the output is %q, want the doubt and %q", &out, want)
 	}
 }

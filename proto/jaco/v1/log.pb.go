@@ -4421,7 +4421,9 @@ type Volume struct {
 	// From format 16 on.
 	Backing *VolumeBacking `protobuf:"bytes,33,opt,name=backing,proto3" json:"backing,omitempty"`
 	// From format 18 on: the node has found no file in the volume.
-	Empty         bool `protobuf:"varint,34,opt,name=empty,proto3" json:"empty,omitempty"`
+	Empty bool `protobuf:"varint,34,opt,name=empty,proto3" json:"empty,omitempty"`
+	// From format 19 on: the earlier branches whose writes the copy has, newest first.
+	Ancestry      []*VolumeFork `protobuf:"bytes,35,rep,name=ancestry,proto3" json:"ancestry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4694,6 +4696,77 @@ func (x *Volume) GetEmpty() bool {
 	return false
 }
 
+func (x *Volume) GetAncestry() []*VolumeFork {
+	if x != nil {
+		return x.Ancestry
+	}
+	return nil
+}
+
+// VolumeFork is the point at which a history of writes left an earlier branch.
+type VolumeFork struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The earlier branch; absent if it is unknown.
+	Branch uint64 `protobuf:"varint,1,opt,name=branch,proto3" json:"branch,omitempty"`
+	// The history has that branch's writes up to this time.
+	Until *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
+	// When the next branch began.
+	ResumedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=resumed_at,json=resumedAt,proto3" json:"resumed_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeFork) Reset() {
+	*x = VolumeFork{}
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeFork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeFork) ProtoMessage() {}
+
+func (x *VolumeFork) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeFork.ProtoReflect.Descriptor instead.
+func (*VolumeFork) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *VolumeFork) GetBranch() uint64 {
+	if x != nil {
+		return x.Branch
+	}
+	return 0
+}
+
+func (x *VolumeFork) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *VolumeFork) GetResumedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ResumedAt
+	}
+	return nil
+}
+
 // VolumeBinding records whether a volume has its deployment's current data.
 type VolumeBinding struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4712,7 +4785,7 @@ type VolumeBinding struct {
 
 func (x *VolumeBinding) Reset() {
 	*x = VolumeBinding{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4724,7 +4797,7 @@ func (x *VolumeBinding) String() string {
 func (*VolumeBinding) ProtoMessage() {}
 
 func (x *VolumeBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4737,7 +4810,7 @@ func (x *VolumeBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeBinding.ProtoReflect.Descriptor instead.
 func (*VolumeBinding) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *VolumeBinding) GetState() string {
@@ -4795,7 +4868,7 @@ type DataWriter struct {
 
 func (x *DataWriter) Reset() {
 	*x = DataWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4807,7 +4880,7 @@ func (x *DataWriter) String() string {
 func (*DataWriter) ProtoMessage() {}
 
 func (x *DataWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4820,7 +4893,7 @@ func (x *DataWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataWriter.ProtoReflect.Descriptor instead.
 func (*DataWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DataWriter) GetImage() string {
@@ -4849,7 +4922,7 @@ type VolumeBacking struct {
 
 func (x *VolumeBacking) Reset() {
 	*x = VolumeBacking{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +4934,7 @@ func (x *VolumeBacking) String() string {
 func (*VolumeBacking) ProtoMessage() {}
 
 func (x *VolumeBacking) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4874,7 +4947,7 @@ func (x *VolumeBacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeBacking.ProtoReflect.Descriptor instead.
 func (*VolumeBacking) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *VolumeBacking) GetDriver() string {
@@ -4920,7 +4993,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4932,7 +5005,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4945,7 +5018,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Token) GetId() string {
@@ -5085,7 +5158,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5097,7 +5170,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5110,7 +5183,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Claim) GetNumber() uint64 {
@@ -5190,7 +5263,7 @@ type Pending struct {
 
 func (x *Pending) Reset() {
 	*x = Pending{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5202,7 +5275,7 @@ func (x *Pending) String() string {
 func (*Pending) ProtoMessage() {}
 
 func (x *Pending) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5215,7 +5288,7 @@ func (x *Pending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pending.ProtoReflect.Descriptor instead.
 func (*Pending) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Pending) GetUnit() string {
@@ -5310,7 +5383,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5322,7 +5395,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5335,7 +5408,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Refusal) GetHead() []byte {
@@ -5403,7 +5476,7 @@ type Sync struct {
 
 func (x *Sync) Reset() {
 	*x = Sync{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5488,7 @@ func (x *Sync) String() string {
 func (*Sync) ProtoMessage() {}
 
 func (x *Sync) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5501,7 @@ func (x *Sync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sync.ProtoReflect.Descriptor instead.
 func (*Sync) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Sync) GetState() string {
@@ -5541,7 +5614,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5553,7 +5626,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5566,7 +5639,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Replica) GetId() string {
@@ -5828,7 +5901,7 @@ type CheckState struct {
 
 func (x *CheckState) Reset() {
 	*x = CheckState{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5840,7 +5913,7 @@ func (x *CheckState) String() string {
 func (*CheckState) ProtoMessage() {}
 
 func (x *CheckState) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5853,7 +5926,7 @@ func (x *CheckState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckState.ProtoReflect.Descriptor instead.
 func (*CheckState) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CheckState) GetResponds() bool {
@@ -5895,7 +5968,7 @@ type PortState struct {
 
 func (x *PortState) Reset() {
 	*x = PortState{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5907,7 +5980,7 @@ func (x *PortState) String() string {
 func (*PortState) ProtoMessage() {}
 
 func (x *PortState) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5920,7 +5993,7 @@ func (x *PortState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortState.ProtoReflect.Descriptor instead.
 func (*PortState) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PortState) GetReported() bool {
@@ -5985,7 +6058,7 @@ type Restarts struct {
 
 func (x *Restarts) Reset() {
 	*x = Restarts{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5997,7 +6070,7 @@ func (x *Restarts) String() string {
 func (*Restarts) ProtoMessage() {}
 
 func (x *Restarts) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6010,7 +6083,7 @@ func (x *Restarts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restarts.ProtoReflect.Descriptor instead.
 func (*Restarts) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Restarts) GetCount() int64 {
@@ -6099,7 +6172,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6111,7 +6184,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6124,7 +6197,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RunRequest) GetId() []byte {
@@ -6244,7 +6317,7 @@ type ActionDetails struct {
 
 func (x *ActionDetails) Reset() {
 	*x = ActionDetails{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6256,7 +6329,7 @@ func (x *ActionDetails) String() string {
 func (*ActionDetails) ProtoMessage() {}
 
 func (x *ActionDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6269,7 +6342,7 @@ func (x *ActionDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionDetails.ProtoReflect.Descriptor instead.
 func (*ActionDetails) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ActionDetails) GetService() string {
@@ -6340,7 +6413,7 @@ type ReportBackupResult struct {
 
 func (x *ReportBackupResult) Reset() {
 	*x = ReportBackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6352,7 +6425,7 @@ func (x *ReportBackupResult) String() string {
 func (*ReportBackupResult) ProtoMessage() {}
 
 func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6365,7 +6438,7 @@ func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
 func (*ReportBackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ReportBackupResult) GetEngine() string {
@@ -6404,7 +6477,7 @@ type BackupResult struct {
 
 func (x *BackupResult) Reset() {
 	*x = BackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6416,7 +6489,7 @@ func (x *BackupResult) String() string {
 func (*BackupResult) ProtoMessage() {}
 
 func (x *BackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6429,7 +6502,7 @@ func (x *BackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
 func (*BackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BackupResult) GetDeployment() string {
@@ -6508,7 +6581,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6520,7 +6593,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6533,7 +6606,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -6598,7 +6671,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6610,7 +6683,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6623,7 +6696,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -6797,7 +6870,7 @@ type BackupListing struct {
 
 func (x *BackupListing) Reset() {
 	*x = BackupListing{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6809,7 +6882,7 @@ func (x *BackupListing) String() string {
 func (*BackupListing) ProtoMessage() {}
 
 func (x *BackupListing) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6822,7 +6895,7 @@ func (x *BackupListing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupListing.ProtoReflect.Descriptor instead.
 func (*BackupListing) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *BackupListing) GetAt() *timestamppb.Timestamp {
@@ -6878,7 +6951,7 @@ type ReportBackupList struct {
 
 func (x *ReportBackupList) Reset() {
 	*x = ReportBackupList{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6890,7 +6963,7 @@ func (x *ReportBackupList) String() string {
 func (*ReportBackupList) ProtoMessage() {}
 
 func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6903,7 +6976,7 @@ func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupList.ProtoReflect.Descriptor instead.
 func (*ReportBackupList) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReportBackupList) GetNode() string {
@@ -6966,7 +7039,7 @@ type RecordServing struct {
 
 func (x *RecordServing) Reset() {
 	*x = RecordServing{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6978,7 +7051,7 @@ func (x *RecordServing) String() string {
 func (*RecordServing) ProtoMessage() {}
 
 func (x *RecordServing) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6991,7 +7064,7 @@ func (x *RecordServing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordServing.ProtoReflect.Descriptor instead.
 func (*RecordServing) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RecordServing) GetEnded() []*ServingFault {
@@ -7030,7 +7103,7 @@ type ServingFault struct {
 
 func (x *ServingFault) Reset() {
 	*x = ServingFault{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7042,7 +7115,7 @@ func (x *ServingFault) String() string {
 func (*ServingFault) ProtoMessage() {}
 
 func (x *ServingFault) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7055,7 +7128,7 @@ func (x *ServingFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServingFault.ProtoReflect.Descriptor instead.
 func (*ServingFault) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ServingFault) GetDeployment() string {
@@ -7135,7 +7208,7 @@ type ReportBackupChoice struct {
 
 func (x *ReportBackupChoice) Reset() {
 	*x = ReportBackupChoice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7147,7 +7220,7 @@ func (x *ReportBackupChoice) String() string {
 func (*ReportBackupChoice) ProtoMessage() {}
 
 func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7160,7 +7233,7 @@ func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupChoice.ProtoReflect.Descriptor instead.
 func (*ReportBackupChoice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReportBackupChoice) GetNode() string {
@@ -7206,7 +7279,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7218,7 +7291,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7231,7 +7304,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -7292,7 +7365,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7304,7 +7377,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7317,7 +7390,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -7428,7 +7501,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7440,7 +7513,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7453,7 +7526,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Service) GetDeployment() string {
@@ -7592,7 +7665,7 @@ type DependencyDigest struct {
 
 func (x *DependencyDigest) Reset() {
 	*x = DependencyDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7604,7 +7677,7 @@ func (x *DependencyDigest) String() string {
 func (*DependencyDigest) ProtoMessage() {}
 
 func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7617,7 +7690,7 @@ func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DependencyDigest.ProtoReflect.Descriptor instead.
 func (*DependencyDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DependencyDigest) GetService() string {
@@ -7644,7 +7717,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7656,7 +7729,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7669,7 +7742,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -7703,7 +7776,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7715,7 +7788,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7728,7 +7801,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Rollout) GetState() string {
@@ -7801,7 +7874,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7813,7 +7886,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7826,7 +7899,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SlotMove) GetState() string {
@@ -7881,7 +7954,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7893,7 +7966,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7906,7 +7979,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -7968,7 +8041,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7980,7 +8053,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7993,7 +8066,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -8155,7 +8228,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8167,7 +8240,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8180,7 +8253,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Hold) GetRevision() []byte {
@@ -8222,7 +8295,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8234,7 +8307,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8247,7 +8320,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *KeptService) GetService() string {
@@ -8282,7 +8355,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8294,7 +8367,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8307,7 +8380,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -8359,7 +8432,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8371,7 +8444,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8384,7 +8457,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -8512,7 +8585,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8524,7 +8597,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8537,7 +8610,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Event) GetType() string {
@@ -8623,7 +8696,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8635,7 +8708,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8648,7 +8721,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -8684,7 +8757,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8696,7 +8769,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8709,7 +8782,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -8745,7 +8818,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8757,7 +8830,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[90]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8770,7 +8843,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SealedItem) GetName() string {
@@ -8820,7 +8893,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8832,7 +8905,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[91]
+	mi := &file_jaco_v1_log_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8845,7 +8918,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -8928,7 +9001,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8940,7 +9013,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[92]
+	mi := &file_jaco_v1_log_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8953,7 +9026,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{92}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -9012,7 +9085,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[93]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9024,7 +9097,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[93]
+	mi := &file_jaco_v1_log_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9037,7 +9110,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{93}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -9095,7 +9168,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[94]
+	mi := &file_jaco_v1_log_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9107,7 +9180,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[94]
+	mi := &file_jaco_v1_log_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9120,7 +9193,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{94}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -9149,7 +9222,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[95]
+	mi := &file_jaco_v1_log_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9161,7 +9234,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[95]
+	mi := &file_jaco_v1_log_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9174,7 +9247,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{95}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Inventory) GetNode() string {
@@ -9218,7 +9291,7 @@ type HostPath struct {
 
 func (x *HostPath) Reset() {
 	*x = HostPath{}
-	mi := &file_jaco_v1_log_proto_msgTypes[96]
+	mi := &file_jaco_v1_log_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9230,7 +9303,7 @@ func (x *HostPath) String() string {
 func (*HostPath) ProtoMessage() {}
 
 func (x *HostPath) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[96]
+	mi := &file_jaco_v1_log_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9243,7 +9316,7 @@ func (x *HostPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostPath.ProtoReflect.Descriptor instead.
 func (*HostPath) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{96}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *HostPath) GetNode() string {
@@ -9326,7 +9399,7 @@ type PathWriter struct {
 
 func (x *PathWriter) Reset() {
 	*x = PathWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[97]
+	mi := &file_jaco_v1_log_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9338,7 +9411,7 @@ func (x *PathWriter) String() string {
 func (*PathWriter) ProtoMessage() {}
 
 func (x *PathWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[97]
+	mi := &file_jaco_v1_log_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9351,7 +9424,7 @@ func (x *PathWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathWriter.ProtoReflect.Descriptor instead.
 func (*PathWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{97}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PathWriter) GetDeployment() string {
@@ -9409,7 +9482,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[98]
+	mi := &file_jaco_v1_log_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9421,7 +9494,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[98]
+	mi := &file_jaco_v1_log_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9434,7 +9507,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{98}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -9485,7 +9558,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[99]
+	mi := &file_jaco_v1_log_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9497,7 +9570,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[99]
+	mi := &file_jaco_v1_log_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9510,7 +9583,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{99}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -9911,7 +9984,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06serial\x18\x03 \x01(\x03R\x06serial\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12!\n" +
 	"\fcreate_index\x18\x05 \x01(\x04R\vcreateIndex\x12!\n" +
-	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\xb1\b\n" +
+	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\xe2\b\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x1e\n" +
@@ -9953,7 +10026,14 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04path\x18\x1f \x01(\tR\x04path\x120\n" +
 	"\abinding\x18  \x01(\v2\x16.jaco.v1.VolumeBindingR\abinding\x120\n" +
 	"\abacking\x18! \x01(\v2\x16.jaco.v1.VolumeBackingR\abacking\x12\x14\n" +
-	"\x05empty\x18\" \x01(\bR\x05empty\"\xf8\x01\n" +
+	"\x05empty\x18\" \x01(\bR\x05empty\x12/\n" +
+	"\bancestry\x18# \x03(\v2\x13.jaco.v1.VolumeForkR\bancestry\"\x91\x01\n" +
+	"\n" +
+	"VolumeFork\x12\x16\n" +
+	"\x06branch\x18\x01 \x01(\x04R\x06branch\x120\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x129\n" +
+	"\n" +
+	"resumed_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tresumedAt\"\xf8\x01\n" +
 	"\rVolumeBinding\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12;\n" +
@@ -10499,7 +10579,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -10555,59 +10635,60 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*MeshNode)(nil),              // 51: jaco.v1.MeshNode
 	(*Slice)(nil),                 // 52: jaco.v1.Slice
 	(*Volume)(nil),                // 53: jaco.v1.Volume
-	(*VolumeBinding)(nil),         // 54: jaco.v1.VolumeBinding
-	(*DataWriter)(nil),            // 55: jaco.v1.DataWriter
-	(*VolumeBacking)(nil),         // 56: jaco.v1.VolumeBacking
-	(*Token)(nil),                 // 57: jaco.v1.Token
-	(*Claim)(nil),                 // 58: jaco.v1.Claim
-	(*Pending)(nil),               // 59: jaco.v1.Pending
-	(*Refusal)(nil),               // 60: jaco.v1.Refusal
-	(*Sync)(nil),                  // 61: jaco.v1.Sync
-	(*Replica)(nil),               // 62: jaco.v1.Replica
-	(*CheckState)(nil),            // 63: jaco.v1.CheckState
-	(*PortState)(nil),             // 64: jaco.v1.PortState
-	(*Restarts)(nil),              // 65: jaco.v1.Restarts
-	(*RunRequest)(nil),            // 66: jaco.v1.RunRequest
-	(*ActionDetails)(nil),         // 67: jaco.v1.ActionDetails
-	(*ReportBackupResult)(nil),    // 68: jaco.v1.ReportBackupResult
-	(*BackupResult)(nil),          // 69: jaco.v1.BackupResult
-	(*ReportBackup)(nil),          // 70: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 71: jaco.v1.Backup
-	(*BackupListing)(nil),         // 72: jaco.v1.BackupListing
-	(*ReportBackupList)(nil),      // 73: jaco.v1.ReportBackupList
-	(*RecordServing)(nil),         // 74: jaco.v1.RecordServing
-	(*ServingFault)(nil),          // 75: jaco.v1.ServingFault
-	(*ReportBackupChoice)(nil),    // 76: jaco.v1.ReportBackupChoice
-	(*BackupWarning)(nil),         // 77: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 78: jaco.v1.BackupEntry
-	(*Service)(nil),               // 79: jaco.v1.Service
-	(*DependencyDigest)(nil),      // 80: jaco.v1.DependencyDigest
-	(*DataBranch)(nil),            // 81: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 82: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 83: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 84: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 85: jaco.v1.DeploymentStatus
-	(*Hold)(nil),                  // 86: jaco.v1.Hold
-	(*KeptService)(nil),           // 87: jaco.v1.KeptService
-	(*Expectation)(nil),           // 88: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 89: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 90: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 91: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 92: jaco.v1.Notification
-	(*SealedItem)(nil),            // 93: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 94: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 95: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 96: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 97: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 98: jaco.v1.Inventory
-	(*HostPath)(nil),              // 99: jaco.v1.HostPath
-	(*PathWriter)(nil),            // 100: jaco.v1.PathWriter
-	(*SnapshotHead)(nil),          // 101: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 102: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 103: google.protobuf.Timestamp
+	(*VolumeFork)(nil),            // 54: jaco.v1.VolumeFork
+	(*VolumeBinding)(nil),         // 55: jaco.v1.VolumeBinding
+	(*DataWriter)(nil),            // 56: jaco.v1.DataWriter
+	(*VolumeBacking)(nil),         // 57: jaco.v1.VolumeBacking
+	(*Token)(nil),                 // 58: jaco.v1.Token
+	(*Claim)(nil),                 // 59: jaco.v1.Claim
+	(*Pending)(nil),               // 60: jaco.v1.Pending
+	(*Refusal)(nil),               // 61: jaco.v1.Refusal
+	(*Sync)(nil),                  // 62: jaco.v1.Sync
+	(*Replica)(nil),               // 63: jaco.v1.Replica
+	(*CheckState)(nil),            // 64: jaco.v1.CheckState
+	(*PortState)(nil),             // 65: jaco.v1.PortState
+	(*Restarts)(nil),              // 66: jaco.v1.Restarts
+	(*RunRequest)(nil),            // 67: jaco.v1.RunRequest
+	(*ActionDetails)(nil),         // 68: jaco.v1.ActionDetails
+	(*ReportBackupResult)(nil),    // 69: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 70: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 71: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 72: jaco.v1.Backup
+	(*BackupListing)(nil),         // 73: jaco.v1.BackupListing
+	(*ReportBackupList)(nil),      // 74: jaco.v1.ReportBackupList
+	(*RecordServing)(nil),         // 75: jaco.v1.RecordServing
+	(*ServingFault)(nil),          // 76: jaco.v1.ServingFault
+	(*ReportBackupChoice)(nil),    // 77: jaco.v1.ReportBackupChoice
+	(*BackupWarning)(nil),         // 78: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 79: jaco.v1.BackupEntry
+	(*Service)(nil),               // 80: jaco.v1.Service
+	(*DependencyDigest)(nil),      // 81: jaco.v1.DependencyDigest
+	(*DataBranch)(nil),            // 82: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 83: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 84: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 85: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 86: jaco.v1.DeploymentStatus
+	(*Hold)(nil),                  // 87: jaco.v1.Hold
+	(*KeptService)(nil),           // 88: jaco.v1.KeptService
+	(*Expectation)(nil),           // 89: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 90: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 91: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 92: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 93: jaco.v1.Notification
+	(*SealedItem)(nil),            // 94: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 95: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 96: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 97: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 98: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 99: jaco.v1.Inventory
+	(*HostPath)(nil),              // 100: jaco.v1.HostPath
+	(*PathWriter)(nil),            // 101: jaco.v1.PathWriter
+	(*SnapshotHead)(nil),          // 102: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 103: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 104: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	103, // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	104, // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -10629,174 +10710,177 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	15,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
 	13,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
 	14,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	70,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	71,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
 	18,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
 	19,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	68,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	69,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
 	45,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
 	46,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
 	47,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
 	48,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
 	8,   // 30: jaco.v1.Entry.revoke_token:type_name -> jaco.v1.RevokeToken
 	12,  // 31: jaco.v1.Entry.retire_evidence:type_name -> jaco.v1.RetireEvidence
-	73,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
-	76,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
-	74,  // 34: jaco.v1.Entry.record_serving:type_name -> jaco.v1.RecordServing
+	74,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
+	77,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
+	75,  // 34: jaco.v1.Entry.record_serving:type_name -> jaco.v1.RecordServing
 	37,  // 35: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
 	24,  // 36: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
 	40,  // 37: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
 	50,  // 38: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
 	50,  // 39: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	57,  // 40: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	58,  // 40: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	50,  // 41: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	93,  // 42: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	66,  // 43: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	94,  // 42: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	67,  // 43: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	17,  // 44: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
 	16,  // 45: jaco.v1.ReportVolumes.paths:type_name -> jaco.v1.PathReport
-	103, // 46: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	103, // 47: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
-	56,  // 48: jaco.v1.VolumeReport.backing:type_name -> jaco.v1.VolumeBacking
+	104, // 46: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	104, // 47: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	57,  // 48: jaco.v1.VolumeReport.backing:type_name -> jaco.v1.VolumeBacking
 	23,  // 49: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	94,  // 50: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	95,  // 50: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	23,  // 51: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	23,  // 52: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	23,  // 53: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	25,  // 54: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	95,  // 55: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	96,  // 55: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	39,  // 56: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	58,  // 57: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	60,  // 58: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	59,  // 59: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	59,  // 60: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
-	59,  // 61: jaco.v1.SetSync.releases:type_name -> jaco.v1.Pending
-	88,  // 62: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	62,  // 63: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	79,  // 64: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	84,  // 65: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	85,  // 66: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	59,  // 57: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	61,  // 58: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	60,  // 59: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	60,  // 60: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
+	60,  // 61: jaco.v1.SetSync.releases:type_name -> jaco.v1.Pending
+	89,  // 62: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	63,  // 63: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	80,  // 64: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	85,  // 65: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	86,  // 66: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
 	32,  // 67: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
 	52,  // 68: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
 	33,  // 69: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
 	53,  // 70: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	99,  // 71: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
+	100, // 71: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
 	31,  // 72: jaco.v1.ApplyPlan.checks:type_name -> jaco.v1.CheckChange
-	89,  // 73: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	90,  // 74: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	93,  // 75: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	90,  // 73: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	91,  // 74: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	94,  // 75: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	38,  // 76: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 77: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 78: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	49,  // 79: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	103, // 80: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	104, // 80: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
 	41,  // 81: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	103, // 82: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	104, // 82: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
 	42,  // 83: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
 	42,  // 84: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
 	43,  // 85: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
 	44,  // 86: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
 	42,  // 87: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	93,  // 88: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	94,  // 88: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
 	43,  // 89: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	93,  // 90: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	103, // 91: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	103, // 92: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	103, // 93: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	103, // 94: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	103, // 95: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	103, // 96: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	103, // 97: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	54,  // 98: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
-	56,  // 99: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
-	103, // 100: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
-	103, // 101: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
-	55,  // 102: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
-	103, // 103: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	103, // 104: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	103, // 105: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	103, // 106: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	103, // 107: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	103, // 108: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	59,  // 109: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	59,  // 110: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
-	59,  // 111: jaco.v1.Sync.releases:type_name -> jaco.v1.Pending
-	103, // 112: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 113: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	103, // 114: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	103, // 115: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	103, // 116: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	103, // 117: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	65,  // 118: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	64,  // 119: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	103, // 120: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	63,  // 121: jaco.v1.Replica.check:type_name -> jaco.v1.CheckState
-	103, // 122: jaco.v1.Replica.responds_at:type_name -> google.protobuf.Timestamp
-	103, // 123: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	103, // 124: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	103, // 125: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	103, // 126: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	103, // 127: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	67,  // 128: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	103, // 129: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	69,  // 130: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	103, // 131: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	103, // 132: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	71,  // 133: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	103, // 134: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	103, // 135: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	103, // 136: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	103, // 137: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	103, // 138: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	78,  // 139: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	77,  // 140: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	72,  // 141: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
-	103, // 142: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
-	103, // 143: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
-	78,  // 144: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
-	72,  // 145: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
-	75,  // 146: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
-	75,  // 147: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
-	103, // 148: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
-	103, // 149: jaco.v1.ServingFault.served_at:type_name -> google.protobuf.Timestamp
-	103, // 150: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	103, // 151: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	103, // 152: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	103, // 153: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	82,  // 154: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	103, // 155: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	81,  // 156: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	80,  // 157: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	103, // 158: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	103, // 159: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	83,  // 160: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	103, // 161: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	87,  // 162: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	103, // 163: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
-	86,  // 164: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
-	87,  // 165: jaco.v1.DeploymentStatus.downgraded:type_name -> jaco.v1.KeptService
-	2,   // 166: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 167: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	103, // 168: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	64,  // 169: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	63,  // 170: jaco.v1.ReplicaReport.check:type_name -> jaco.v1.CheckState
-	91,  // 171: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	92,  // 172: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	103, // 173: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	95,  // 174: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	103, // 175: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	103, // 176: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	103, // 177: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	103, // 178: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	103, // 179: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	103, // 180: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	100, // 181: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	55,  // 182: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
-	103, // 183: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
-	103, // 184: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	185, // [185:185] is the sub-list for method output_type
-	185, // [185:185] is the sub-list for method input_type
-	185, // [185:185] is the sub-list for extension type_name
-	185, // [185:185] is the sub-list for extension extendee
-	0,   // [0:185] is the sub-list for field type_name
+	94,  // 90: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	104, // 91: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	104, // 92: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	104, // 93: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	104, // 94: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	104, // 95: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	104, // 96: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	104, // 97: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	55,  // 98: jaco.v1.Volume.binding:type_name -> jaco.v1.VolumeBinding
+	57,  // 99: jaco.v1.Volume.backing:type_name -> jaco.v1.VolumeBacking
+	54,  // 100: jaco.v1.Volume.ancestry:type_name -> jaco.v1.VolumeFork
+	104, // 101: jaco.v1.VolumeFork.until:type_name -> google.protobuf.Timestamp
+	104, // 102: jaco.v1.VolumeFork.resumed_at:type_name -> google.protobuf.Timestamp
+	104, // 103: jaco.v1.VolumeBinding.since:type_name -> google.protobuf.Timestamp
+	104, // 104: jaco.v1.VolumeBinding.released_at:type_name -> google.protobuf.Timestamp
+	56,  // 105: jaco.v1.VolumeBinding.writer:type_name -> jaco.v1.DataWriter
+	104, // 106: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	104, // 107: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	104, // 108: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	104, // 109: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	104, // 110: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	104, // 111: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	60,  // 112: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	60,  // 113: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
+	60,  // 114: jaco.v1.Sync.releases:type_name -> jaco.v1.Pending
+	104, // 115: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 116: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	104, // 117: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	104, // 118: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	104, // 119: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	104, // 120: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	66,  // 121: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	65,  // 122: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	104, // 123: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	64,  // 124: jaco.v1.Replica.check:type_name -> jaco.v1.CheckState
+	104, // 125: jaco.v1.Replica.responds_at:type_name -> google.protobuf.Timestamp
+	104, // 126: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	104, // 127: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	104, // 128: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	104, // 129: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	104, // 130: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	68,  // 131: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	104, // 132: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	70,  // 133: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	104, // 134: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	104, // 135: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	72,  // 136: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	104, // 137: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	104, // 138: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	104, // 139: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	104, // 140: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	104, // 141: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	79,  // 142: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	78,  // 143: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	73,  // 144: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
+	104, // 145: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	104, // 146: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	79,  // 147: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
+	73,  // 148: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
+	76,  // 149: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
+	76,  // 150: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
+	104, // 151: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
+	104, // 152: jaco.v1.ServingFault.served_at:type_name -> google.protobuf.Timestamp
+	104, // 153: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	104, // 154: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	104, // 155: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	104, // 156: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	83,  // 157: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	104, // 158: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	82,  // 159: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	81,  // 160: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	104, // 161: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	104, // 162: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	84,  // 163: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	104, // 164: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	88,  // 165: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	104, // 166: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
+	87,  // 167: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
+	88,  // 168: jaco.v1.DeploymentStatus.downgraded:type_name -> jaco.v1.KeptService
+	2,   // 169: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 170: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	104, // 171: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	65,  // 172: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	64,  // 173: jaco.v1.ReplicaReport.check:type_name -> jaco.v1.CheckState
+	92,  // 174: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	93,  // 175: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	104, // 176: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	96,  // 177: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	104, // 178: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	104, // 179: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	104, // 180: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	104, // 181: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	104, // 182: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	104, // 183: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	101, // 184: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	56,  // 185: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	104, // 186: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	104, // 187: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	188, // [188:188] is the sub-list for method output_type
+	188, // [188:188] is the sub-list for method input_type
+	188, // [188:188] is the sub-list for extension type_name
+	188, // [188:188] is the sub-list for extension extendee
+	0,   // [0:188] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -10847,7 +10931,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   100,
+			NumMessages:   101,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
