@@ -339,7 +339,6 @@ func TestShrinkHoldSurvivesLostReport(t *testing.T) {
 func TestSourceWarnings(t *testing.T) {
 	const volume, unnamed = "jaco_shop_data", "unnamed"
 	paused := func(b *desired.VolumeBackup) { b.Pause = true }
-	sqlite := fakeInspection{scans: map[string]engine.FileScan{volume: {Bytes: 1 << 20, Database: "SQLite", DatabaseFile: "app.db", Changed: 2}}}
 	misplaced := fakeInspection{scans: map[string]engine.FileScan{unnamed: {Bytes: 100}}}
 	for _, test := range []struct {
 		name   string
@@ -348,13 +347,9 @@ func TestSourceWarnings(t *testing.T) {
 		want   string
 	}{
 		{"plain files", nil, fakeInspection{}, ""},
-		{"live database", nil, sqlite, "live-database app.db"},
-		{"paused database", paused, sqlite, ""},
-		{"dumped database", commands, sqlite, ""},
-		{"changed files", nil, fakeInspection{scans: map[string]engine.FileScan{volume: {Changed: 1, ChangedFile: "index"}}}, "files-changed index"},
 		{"data in an unnamed volume", paused, misplaced, "misses-path /var/lib/app"},
 		{"a dump that would be loaded into an unnamed volume", commands, misplaced, "misses-path /var/lib/app"},
-		{"a cache in an unnamed volume", nil, fakeInspection{scans: map[string]engine.FileScan{volume: {Bytes: 1 << 20}, unnamed: {Bytes: 1 << 30}}}, ""},
+		{"a cache in an unnamed volume", commands, fakeInspection{scans: map[string]engine.FileScan{volume: {Bytes: 1 << 20}, unnamed: {Bytes: 1 << 30}}}, ""},
 		{"data in the layer", nil, fakeInspection{layerSize: 1 << 20, layerPaths: []string{"/data", "/srv/app/db", "/srv/app", "/srv/app.log"}}, "misses-path /srv/app/db"},
 		{"temporary files in the layer", nil, fakeInspection{layerSize: 1 << 20, layerPaths: []string{"/data", "/tmp/upload", "/var/lib", "/var/lib/app"}}, ""},
 	} {

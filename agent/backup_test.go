@@ -163,7 +163,7 @@ func TestBackupFailures(t *testing.T) {
 func TestBackupPauses(t *testing.T) {
 	withBackups(t, backedUp(func(b *desired.VolumeBackup) { b.Pause = true }), func(w *world) {
 		w.advance(61 * time.Minute)
-		if b := w.backup(); b.Problem+b.Unproved != "" || b.Added != 2 || len(b.Kept) != 1 {
+		if b := w.backup(); b.Problem+b.Unproved != "" || b.Added != 1 || len(b.Kept) != 1 {
 			t.Errorf("backup %+v", b)
 		}
 		if got := w.archive.frozen; len(got) != 1 || got[0] != "a" {

@@ -35,6 +35,7 @@ type fakeArchive struct {
 	freezes  int    // calls of Pause
 	unlisted string // the text of a backup whose repository cannot be listed
 	fakeInspection
+	fakeDrafts
 	locked []backup.LockedRepository
 	onSave func() // called while a backup is stored, if set
 }
@@ -83,11 +84,6 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of clu
 	defer a.mu.Unlock()
 	if from.Stream == nil {
 		text = a.data[from.Directory]
-		for name, is := range a.paused {
-			if is {
-				a.frozen = append(a.frozen, name)
-			}
-		}
 	}
 	if a.onSave != nil {
 		a.onSave()
@@ -103,9 +99,7 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of clu
 	if from.Pending {
 		b.Verification = cluster.VerificationPending
 	}
-	if !from.Draft {
-		a.saved[to.Name] = append(a.saved[to.Name], b)
-	}
+	a.saved[to.Name] = append(a.saved[to.Name], b)
 	return b.Info, nil
 }
 

@@ -52,6 +52,12 @@ func (emptyArchive) Save(context.Context, *desired.BackupTarget, cluster.DataNam
 	return backup.Info{}, backup.ErrTargetUnavailable
 }
 
+func (emptyArchive) Draft(
+	context.Context, *desired.BackupTarget, cluster.DataName, backup.Contents,
+) (backup.Draft, error) {
+	return nil, backup.ErrTargetUnavailable
+}
+
 func (emptyArchive) List(context.Context, *desired.BackupTarget, cluster.DataName) ([]backup.Info, error) {
 	return nil, nil
 }

@@ -13,15 +13,11 @@
 // serializes its creation and its maintenance.
 //
 // A snapshot of files preserves content, owner, group, mode (with the setuid, setgid and sticky
-// bits), modification time, symbolic links, names in any encoding, and holes. It does not preserve:
-//   - hard links: each name is restored as a separate file, so the result may be larger;
-//   - extended attributes, including ACLs and file capabilities;
-//   - sockets, pipes and device files, which are skipped;
-//   - files whose name ends in ".kopia-entry", which kopia treats as its own placeholders. Such a
-//     file fails the save.
+// bits), modification time, symbolic links, hard links, the extended attributes of package xattr,
+// names in any encoding, and holes. It skips sockets, pipes and device files.
 //
-// A file that is deleted during a save is skipped, and a file that changes is saved as it was read.
-// A database therefore needs a dump, or its writers must be paused.
+// Client.Save skips a file that is deleted meanwhile, and saves a file that changes as it was read.
+// A Draft saves files that are in use as they were at one moment.
 package archive
 
 import (
@@ -114,12 +110,14 @@ type Source struct{ Cluster, Deployment, Volume string }
 
 // Input is the data to save: a stream if Stream is set, otherwise a directory.
 type Input struct {
+	// Directory may also be a regular file. The snapshot then holds only that file, under the name FileName.
 	Directory string
+	FileName  string
 	// Stream is read until io.EOF. If it is an io.Closer, Save closes it.
 	Stream io.Reader
-	// Draft uploads the directory only to speed up the next save, which then removes the draft. A
-	// draft never appears in the list of snapshots.
-	Draft bool
+	// WritersStopped is set if no process writes to the directory, and a service waits for the save. The worker then
+	// keeps its priority, and does not flush the directory's file system.
+	WritersStopped bool
 	// Repair checks the stored data that the save would reuse, and uploads damaged parts again.
 	Repair bool
 	// At, if set, overrides the snapshot's start time.

@@ -24,7 +24,8 @@ func sampleTree(t testing.TB, random *rand.Rand) string {
 	for name, size := range map[string]int{
 		"empty": 0, "small": 10, "deep/er/and/deeper/file": 3000, "large": 9 << 20, ".kopiaignore": 0, "ignored/a": 10,
 		"latin1-\xe4\xf6": 100, "latin1-\xe4/\xff": 100, "private-\U0010ff41": 5, "new\nline": 1, " ": 1, "\\back:slash*?\"<>|": 1, "-rf": 1,
-		strings.Repeat("n", 240): 1, "setuid": 20, "locked": 7, "locked-directory/inside": 7, "owned": 4,
+		strings.Repeat("n", 240): 1, "mark.kopia-entry": 2, attributesFile: 3,
+		"setuid": 20, "locked": 7, "locked-directory/inside": 7, "owned": 4,
 	} {
 		write(t, random, filepath.Join(root, name), size)
 	}
@@ -94,8 +95,7 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// TestDraft saves drafts before a snapshot, as the agent does when it pauses writers only for the
-// final save. A draft is read during writes, and must never count as a backup.
+// TestDraft abandons drafts. A draft is read during writes, and must never count as a backup.
 func TestDraft(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(3, 4))
@@ -104,7 +104,7 @@ func TestDraft(t *testing.T) {
 	old := time.Now().Add(-time.Hour) // recently modified files are always read
 	must(t, os.Chtimes(filepath.Join(root, "stays"), old, old))
 	for range 2 { // the first run stopped after its draft
-		_, err := client.SaveDraft(t.Context(), place, volume, root)
+		_, err := client.Draft(t.Context(), place, volume, Input{Directory: root})
 		must(t, err)
 	}
 	listed, err := client.Snapshots(t.Context(), place, volume)

@@ -83,15 +83,8 @@ func newStreamFile(r io.ReadCloser) streamFile {
 
 func (streamFile) Mode() iofs.FileMode { return 0o600 }
 
-func (f streamFile) Open(context.Context) (fs.Reader, error) { return streamReader{f.Reader, f}, nil }
-
-type streamReader struct {
-	io.Reader
-	entry fs.Entry
+func (f streamFile) Open(context.Context) (fs.Reader, error) {
+	return entryReader{Reader: f.Reader, entry: f}, nil
 }
-
-func (r streamReader) Entry() (fs.Entry, error)     { return r.entry, nil }
-func (streamReader) Seek(int64, int) (int64, error) { return 0, errors.ErrUnsupported }
-func (streamReader) Close() error                   { return nil }
 
 var _ fs.File = streamFile{}

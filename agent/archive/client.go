@@ -64,14 +64,22 @@ func New(program, directory string, config Config) *Client {
 // Save creates a snapshot. A failed save leaves no partial snapshot, but a failure in its last
 // steps may leave a complete snapshot. The first save creates the repository.
 func (c *Client) Save(ctx context.Context, place Place, source Source, in Input) (Snapshot, error) {
-	if err := source.Validate(); err != nil {
+	r, err := saveRequest(place, source, in)
+	if err != nil {
 		return Snapshot{}, err
 	}
-	r := request{Task: saveFiles, Place: place, Source: source, Directory: in.Directory, Draft: in.Draft, Repair: in.Repair, At: in.At, Labels: in.Labels}
+	return singleSnapshot(c.run(ctx, r, in.Stream, nil))
+}
+
+func saveRequest(place Place, source Source, in Input) (request, error) {
+	r := request{
+		Task: saveFiles, Place: place, Source: source, Directory: in.Directory, FileName: cmp.Or(in.FileName, "file"),
+		WritersStopped: in.WritersStopped, Repair: in.Repair, At: in.At, Labels: in.Labels,
+	}
 	if in.Stream != nil {
 		r.Task = saveStream
 	}
-	return singleSnapshot(c.run(ctx, r, in.Stream, nil))
+	return r, source.Validate()
 }
 
 // singleSnapshot returns the single snapshot in a worker's answer.
@@ -107,8 +115,8 @@ func (c *Client) RestoreStream(ctx context.Context, place Place, id string, w io
 }
 
 // Compare verifies that a directory matches a snapshot: the names, each file's checksum, owner and
-// mode, and each symbolic link's target. The error describes the first difference. Compare does not
-// download file contents.
+// mode, each symbolic link's target, and the saved extended attributes and hard links. The error
+// describes the first difference. Compare does not download file contents.
 func (c *Client) Compare(ctx context.Context, place Place, id, directory string) error {
 	_, err := c.run(ctx, request{Task: compare, Place: place, ID: id, Directory: directory}, nil, nil)
 	return err

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/kopia/kopia/fs"
@@ -34,12 +35,25 @@ func (w *worker) compare(ctx context.Context, repository repo.Repository) error 
 		return wrapAs(ErrDamaged, fmt.Errorf("read the repository: %w", err))
 	}
 	defer func() { _ = writer.Close(ctx) }() // writes were blocked, so closing cannot lose data
-	return walk(ctx, repository, m.RootEntry, &comparer{writer: writer, directory: w.Directory, parts: sync.Pool{
-		New: func() any {
-			part := make([]byte, 64<<10)
-			return &part
-		},
-	}})
+	c := &comparer{writer: writer, directory: w.Directory}
+	c.parts.New = func() any { return new(make([]byte, 64<<10)) }
+	if err := walk(ctx, repository, m.RootEntry, c); err != nil {
+		return err
+	}
+	entry := c.attributesEntry.Load()
+	if entry == nil {
+		return nil
+	}
+	content, err := repository.OpenObject(ctx, entry.ObjectID)
+	if err != nil {
+		return wrapAs(ErrDamaged, err)
+	}
+	defer content.Close()
+	root, err := os.OpenRoot(w.Directory)
+	if err != nil {
+		return fmt.Errorf("compare: %w", err)
+	}
+	return errors.Join(compareAttributes(content, root), root.Close())
 }
 
 // comparer is a visitor that compares a directory with a snapshot.
@@ -47,6 +61,8 @@ type comparer struct {
 	writer    repo.RepositoryWriter
 	directory string
 	parts     sync.Pool // copy buffers, as *[]byte
+	// attributesEntry is set once the walk has found attributesFile.
+	attributesEntry atomic.Pointer[snapshot.DirEntry]
 }
 
 func differs(path, format string, arguments ...any) error {
@@ -80,6 +96,9 @@ func (c *comparer) leave(_ context.Context, path string, _ *snapshot.DirEntry, e
 			return fmt.Errorf("compare: %w", err)
 		}
 	}
+	if path == "" && c.attributesEntry.Load() != nil {
+		entries--
+	}
 	if found != entries {
 		return differs(path, "has %d entries, but %d in the snapshot", found, entries)
 	}
@@ -87,6 +106,10 @@ func (c *comparer) leave(_ context.Context, path string, _ *snapshot.DirEntry, e
 }
 
 func (c *comparer) leaf(ctx context.Context, path string, entry *snapshot.DirEntry) error {
+	if isAttributesFile(path, entry) {
+		c.attributesEntry.Store(entry)
+		return nil
+	}
 	if err := c.attributes(path, entry); err != nil {
 		return err
 	}

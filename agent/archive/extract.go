@@ -34,6 +34,7 @@ func (c *Client) Files(ctx context.Context, place Place, id string, paths []stri
 
 // ExtractFiles copies the files that Files lists into a new or empty directory. Unlike RestoreFiles it
 // needs no privileges: the copies belong to the caller, and have no setuid, setgid or sticky bit.
+// They keep their hard links and their user.* attributes, but no ACL or capability.
 func (c *Client) ExtractFiles(ctx context.Context, place Place, id string, paths []string, directory string) error {
 	_, err := c.run(ctx, request{Task: extractFiles, Place: place, ID: id, Paths: encodePaths(paths), Directory: directory}, nil, nil)
 	return err
@@ -115,7 +116,8 @@ func (s *selection) enter(ctx context.Context, at string, directory *snapshot.Di
 }
 
 func (s *selection) leaf(ctx context.Context, at string, entry *snapshot.DirEntry) error {
-	if !slices.ContainsFunc(s.paths, func(p string) bool { return isWithin(at, p) }) {
+	isSelected := slices.ContainsFunc(s.paths, func(p string) bool { return isWithin(at, p) })
+	if !isSelected && !isAttributesFile(at, entry) {
 		return nil
 	}
 	return s.visitor.leaf(ctx, at, entry)
@@ -136,6 +138,9 @@ func (s *fileScanner) enter(_ context.Context, at string, _ *snapshot.DirEntry) 
 }
 
 func (s *fileScanner) leaf(_ context.Context, at string, entry *snapshot.DirEntry) error {
+	if isAttributesFile(at, entry) {
+		return nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.missing = slices.DeleteFunc(s.missing, func(p string) bool { return p == at })

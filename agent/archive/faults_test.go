@@ -74,7 +74,6 @@ func TestErrors(t *testing.T) {
 	wrong, gone := place, place
 	wrong.Password = "wrong"
 	gone.Path = filepath.Join(t.TempDir(), "not mounted", "repository")
-	must(t, os.WriteFile(filepath.Join(root, "mark.kopia-entry"), nil, 0o600))
 	for name, test := range map[string]struct {
 		run  func() error
 		want error
@@ -84,7 +83,6 @@ func TestErrors(t *testing.T) {
 		"gone":            {func() error { _, err := client.SaveFiles(t.Context(), gone, volume, root); return err }, ErrUnreachable},
 		"no snapshot":     {func() error { return client.RestoreFiles(t.Context(), place, "0123", t.TempDir()) }, ErrNoSnapshot},
 		"files as stream": {func() error { return client.RestoreStream(t.Context(), place, saved.ID, io.Discard) }, ErrNoSnapshot},
-		"unreadable":      {func() error { _, err := client.SaveFiles(t.Context(), place, volume, root); return err }, ErrUnreadable},
 		"no source":       {func() error { _, err := client.SaveFiles(t.Context(), place, volume, root+"/none"); return err }, ErrUnreadable},
 	} {
 		if err := test.run(); !errors.Is(err, test.want) || strings.Contains(err.Error(), place.Password) {
@@ -221,9 +219,15 @@ func TestAbandoned(t *testing.T) {
 }
 
 // TestWorkerPriority checks that a worker runs with the lowest CPU and I/O priority, and that the kernel kills
-// it before a service.
+// it before a service. A worker keeps its priority while a service waits for it.
 func TestWorkerPriority(t *testing.T) {
 	t.Parallel()
+	checkWorkerPriority(t, false)
+	checkWorkerPriority(t, true)
+}
+
+func checkWorkerPriority(t *testing.T, writersStopped bool) {
+	t.Helper()
 	answers, theirs, err := os.Pipe()
 	must(t, err)
 	defer answers.Close()
@@ -235,26 +239,25 @@ func TestWorkerPriority(t *testing.T) {
 	must(t, err)
 	must(t, command.Start())
 	must(t, theirs.Close())
-	// This exceeds the pipe's buffer, so the write returns only after the worker has lowered its
-	// priority and started to read.
-	_, err = stdin.Write(make([]byte, 1<<20))
+	// The request is invalid, and its answer exceeds the pipe's buffer. The worker therefore stays until that is read.
+	place := Place{Path: strings.Repeat("x", 1<<20)}
+	must(t, json.NewEncoder(stdin).Encode(request{Place: place, WritersStopped: writersStopped}))
+	_, err = answers.Read(make([]byte, 1))
 	must(t, err)
 	const lowest, who = 1, 1 // getpriority returns 20 minus the nice value; who is IOPRIO_WHO_PROCESS
 	priority, err := unix.Getpriority(unix.PRIO_PROCESS, command.Process.Pid)
 	must(t, err)
 	disk, _, errno := unix.Syscall(unix.SYS_IOPRIO_GET, who, uintptr(command.Process.Pid), 0)
-	if errno != 0 || priority != lowest || disk != ioprioIdle {
-		t.Errorf("priority %d, want %d; for the disk %#x %v, want %#x", priority, lowest, disk, errno, ioprioIdle)
+	if isLowest := priority == lowest && disk == ioprioIdle; errno != 0 || isLowest == writersStopped {
+		t.Errorf("WritersStopped %t: priority %d; for the disk %#x %v", writersStopped, priority, disk, errno)
 	}
 	score, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", command.Process.Pid))
 	must(t, err)
 	if string(score) != "500\n" {
 		t.Errorf("oom_score_adj is %q, want 500", score)
 	}
-	must(t, stdin.Close())
-	if err := command.Wait(); err == nil {
-		t.Error("a worker without a request exited successfully")
-	}
+	_, err = io.Copy(io.Discard, answers)
+	must(t, errors.Join(err, command.Wait()))
 }
 
 // TestCancelled cancels a save that has already uploaded part of its data.

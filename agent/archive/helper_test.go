@@ -55,13 +55,9 @@ func newClient(t testing.TB) *Client {
 	return New(program, filepath.Join(t.TempDir(), "archive"), Config{Stall: time.Minute})
 }
 
-// SaveFiles, SaveDraft and SaveStream are shorthands for Save.
+// SaveFiles and SaveStream are shorthands for Save.
 func (c *Client) SaveFiles(ctx context.Context, place Place, source Source, directory string) (Snapshot, error) {
 	return c.Save(ctx, place, source, Input{Directory: directory})
-}
-
-func (c *Client) SaveDraft(ctx context.Context, place Place, source Source, directory string) (Snapshot, error) {
-	return c.Save(ctx, place, source, Input{Directory: directory, Draft: true})
 }
 
 func (c *Client) SaveStream(ctx context.Context, place Place, source Source, r io.Reader) (Snapshot, error) {

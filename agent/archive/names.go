@@ -11,8 +11,11 @@ const firstEscapeRune = 0x10FF00
 
 // encodeName converts any file name to valid UTF-8, and decodeName reverses that. If the name
 // already contains one of the reserved runes, that rune's bytes are escaped too, so distinct names
-// stay distinct.
+// stay distinct. No name is encoded as attributesFile.
 func encodeName(name string) string {
+	if name == attributesFile {
+		return string(firstEscapeRune+rune(name[0])) + name[1:]
+	}
 	if utf8.ValidString(name) && !strings.ContainsFunc(name, isEscapeRune) {
 		return name
 	}

@@ -38,23 +38,26 @@ const (
 // chunked encoding, whose final chunk distinguishes a complete stream from a truncated stream. The
 // client keeps the input open until the worker has answered, so EOF means that the client is gone.
 type request struct {
-	Task         task
-	Place        Place
-	Source       Source
-	ID           string   // a snapshot; for top files, a name or a prefix
-	Content      []byte   // for writeTopFile
-	Directory    string   // the directory to save, restore into or compare; to list folders, a folder of the target
-	Paths        []string // for listFiles and extractFiles, as encodePaths returns them
-	Draft        bool     // see Input.Draft
-	Repair       bool
-	At           time.Time
-	Labels       Labels
-	IDs          []string // snapshots to remove
-	Verification string
-	State        string // directory for kopia's configuration and cache
-	Cache        int64  // bytes
-	Checkpoint   time.Duration
-	Stall        time.Duration
+	Task           task
+	Place          Place
+	Source         Source
+	ID             string   // a snapshot; for top files, a name or a prefix
+	Content        []byte   // for writeTopFile
+	Directory      string   // the directory to save, restore into or compare; to list folders, a folder of the target
+	Paths          []string // for listFiles and extractFiles, as encodePaths returns them
+	FileName       string   // see Input
+	WritersStopped bool     // see Input
+	Draft          bool     // upload a Draft
+	Capture        *capture // set by Draft.Save
+	Repair         bool
+	At             time.Time
+	Labels         Labels
+	IDs            []string // snapshots to remove
+	Verification   string
+	State          string // directory for kopia's configuration and cache
+	Cache          int64  // bytes
+	Checkpoint     time.Duration
+	Stall          time.Duration
 	// Began is the time of the call to the Client. The snapshot contains every write from before
 	// that time.
 	Began time.Time
@@ -65,6 +68,7 @@ type answer struct {
 	Kind      string // a key of sentinels(), or "" for other errors
 	Error     string // "" on success
 	Snapshots []Snapshot
+	Draft     draftState        // set by saveFiles for a draft
 	Target    TargetInfo        // set by probe
 	Folders   []Folder          // set by listFolders
 	Names     []string          // set by listFolderNames

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/kopia/kopia/repo"
@@ -258,6 +259,10 @@ func snapshotFromManifest(m *snapshot.Manifest) Snapshot {
 	}
 	if summary := m.RootEntry.DirSummary; summary != nil {
 		s.Size, s.Files = summary.TotalFileSize, int(summary.TotalFileCount)
+	}
+	if size, err := strconv.ParseInt(m.Tags[attributesTag], 10, 64); err == nil {
+		s.Size -= size
+		s.Files--
 	}
 	if m.StorageStats != nil {
 		s.Added = m.StorageStats.NewData.PackedContentBytes

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"strings"
@@ -70,8 +71,9 @@ type restorer struct {
 	// unprivileged leaves all entries owned and usable by this process's user, and keeps the destination's mode.
 	unprivileged bool
 
-	mu   sync.Mutex                // guards the field below
-	open map[string]*openDirectory // the directories being restored, by path in the snapshot
+	mu         sync.Mutex                // guards the fields below
+	attributes *os.File                  // a temporary copy of attributesFile, or nil
+	open       map[string]*openDirectory // the directories being restored, by path in the snapshot
 }
 
 // contentCopier writes the content of a file or link to w, in parts of at most holeSize bytes.
@@ -103,6 +105,7 @@ func (r *restorer) close() {
 	for _, d := range r.open {
 		d.close()
 	}
+	r.attributes.Close() // accepts nil
 }
 
 // parent returns the directory that contains a path, and the path's base name.
@@ -158,13 +161,33 @@ func (r *restorer) leave(_ context.Context, at string, entry *snapshot.DirEntry,
 	delete(r.open, at)
 	r.mu.Unlock()
 	defer d.close()
-	if r.unprivileged && at == "" {
-		return nil
+	var err error
+	if !r.unprivileged || at != "" {
+		err = restoreError(at, errors.Join(d.setTime(".", entry), r.setOwnerAndMode(d.file, entry)))
 	}
-	return restoreError(at, errors.Join(d.setTime(".", entry), r.setOwnerAndMode(d.file, entry)))
+	if err != nil || at != "" || r.attributes == nil {
+		return err
+	}
+	return restoreAttributes(io.NewSectionReader(r.attributes, 0, math.MaxInt64), d.root, r.unprivileged)
+}
+
+// keepAttributes stores attributesFile until all other files exist.
+func (r *restorer) keepAttributes(ctx context.Context, entry *snapshot.DirEntry) (err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.attributes != nil {
+		return fs.ErrExist
+	}
+	if r.attributes, err = createSpool(r.destination); err != nil {
+		return err
+	}
+	return r.content(ctx, entry, r.attributes)
 }
 
 func (r *restorer) leaf(ctx context.Context, at string, entry *snapshot.DirEntry) error {
+	if isAttributesFile(at, entry) {
+		return restoreError(at, r.keepAttributes(ctx, entry))
+	}
 	parent, name := r.parent(at)
 	var err error
 	switch entry.Type {

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	iofs "io/fs"
+	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -19,6 +21,7 @@ import (
 	"github.com/kopia/kopia/repo/manifest"
 	"github.com/kopia/kopia/snapshot"
 	"github.com/kopia/kopia/snapshot/policy"
+	"github.com/kopia/kopia/snapshot/snapshotfs"
 	"github.com/kopia/kopia/snapshot/upload"
 	"golang.org/x/sys/unix"
 )
@@ -52,8 +55,8 @@ func uploadPolicy() *policy.Tree {
 }
 
 // save creates a snapshot of the requested directory or stream. It first repairs the repository if
-// that was requested, or if the list of snapshots is damaged.
-func (w *worker) save(ctx context.Context, repository repo.DirectRepository) ([]Snapshot, error) {
+// that was requested, or if the list of snapshots is damaged. For a draft, it fills the draftState.
+func (w *worker) save(ctx context.Context, repository repo.DirectRepository, state *draftState) ([]Snapshot, error) {
 	last, unfinished, err := w.previous(ctx, repository)
 	repair := w.Repair || w.target.isDamage(ctx, err)
 	if repair {
@@ -70,20 +73,68 @@ func (w *worker) save(ctx context.Context, repository repo.DirectRepository) ([]
 		p.root, p.tags[streamTag] = virtualfs.NewStaticDirectory("/", []fs.Entry{newStreamFile(w.data)}), "yes"
 		return w.store(ctx, repository, p)
 	}
-	root, err := openFolder(w.Directory)
+	if w.Capture != nil {
+		return w.saveCapture(ctx, repository, p)
+	}
+	tree, err := w.scanSource(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
+		return nil, err
 	}
-	defer func() { _ = root.root.Close() }() // opened only for reading
-	if err := syncFileSystem(w.Directory); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
+	defer tree.close()
+	p.setFiles(tree, w.Began.UTC().Format(time.RFC3339Nano))
+	// tmpfs never writes pages back, so it never updates the times of memory-mapped files.
+	hasReliableTimes := fileSystemType(w.Directory) != unix.TMPFS_MAGIC
+	if !repair && hasReliableTimes {
+		p.reuse, tree.rereadFrom = reusable(last, unfinished)
 	}
-	p.root, p.tags[flushedTag] = root, w.Began.UTC().Format(time.RFC3339Nano)
-	// Reuse earlier snapshots for unchanged files, but not after a repair or on tmpfs. tmpfs never
-	// writes pages back, so it never updates the modification times of memory-mapped files.
-	if !repair && fileSystemType(w.Directory) != unix.TMPFS_MAGIC {
-		p.reuse, root.rereadFrom = reusable(last, unfinished)
+	if w.Draft {
+		state.Hashes = map[string][]uint64{}
+		tree.hashes = &hashRecorder{hashes: state.Hashes}
+		if hasReliableTimes {
+			state.CompleteBefore = w.Began.Add(-timeGranularity)
+			tree.hashes.changedFrom = w.Began.Add(-activeWindow)
+		}
 	}
+	return w.store(ctx, repository, p)
+}
+
+// scanSource flushes and lists the files to save. See reusable for the purpose of the flush.
+func (w *worker) scanSource(ctx context.Context) (*scannedTree, error) {
+	if !w.WritersStopped {
+		if err := syncFileSystem(w.Directory); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
+		}
+	}
+	spool, err := createSpool(w.State)
+	if err != nil {
+		return nil, err
+	}
+	scanned, err := newScanner(spool).scan(ctx, w.Directory, w.FileName)
+	if err != nil {
+		return nil, errors.Join(err, spool.Close())
+	}
+	return openScannedTree(w.Directory, spool, scanned)
+}
+
+// saveCapture creates a snapshot from a draft and the spool of Draft.Capture.
+func (w *worker) saveCapture(ctx context.Context, repository repo.Repository, p pass) ([]Snapshot, error) {
+	at := slices.IndexFunc(p.obsolete, func(m *snapshot.Manifest) bool { return string(m.ID) == w.Capture.Draft })
+	if at < 0 {
+		return nil, errors.New("another save of the same data has removed this save's draft; the next backup starts again")
+	}
+	uploaded := p.obsolete[at]
+	spool, err := os.Open(w.Capture.Spool)
+	if err != nil {
+		return nil, fmt.Errorf("open the captured changes: %w", err)
+	}
+	tree, err := openScannedTree(w.Directory, spool, w.Capture.Scanned)
+	if err != nil {
+		return nil, err
+	}
+	defer tree.close()
+	tree.draft = snapshotfs.EntryFromDirEntry(repository, uploaded.RootEntry)
+	p.setFiles(tree, uploaded.Tags[flushedTag])
+	p.reuse = []*snapshot.Manifest{uploaded}
 	return w.store(ctx, repository, p)
 }
 
@@ -138,6 +189,19 @@ type pass struct {
 	tags     map[string]string
 	reuse    []*snapshot.Manifest // see reusable
 	obsolete []*snapshot.Manifest // drafts and checkpoints to remove after success
+}
+
+// setFiles makes the pass upload scanned files. The parameter flushed is the value of flushedTag.
+func (p *pass) setFiles(tree *scannedTree, flushed string) {
+	p.root = tree.top()
+	p.tags[flushedTag] = flushed
+	var size int64
+	for _, part := range tree.Attributes {
+		size += part.Length
+	}
+	if size > 0 {
+		p.tags[attributesTag] = strconv.FormatInt(size, 10)
+	}
 }
 
 // store uploads a directory and stores its snapshot. After any read or write error, no snapshot is

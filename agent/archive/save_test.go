@@ -50,7 +50,7 @@ func TestMappedWrites(t *testing.T) {
 			page, modified := mapFile(t, path), time.Now().Add(-test.age)
 			copy(page, "commit 1")
 			must(t, os.Chtimes(path, modified, modified))
-			_, err := client.SaveDraft(t.Context(), server, source, root)
+			_, err := client.Draft(t.Context(), server, source, Input{Directory: root})
 			must(t, err)
 			copy(page, "commit 2")
 			if test.age < 0 {

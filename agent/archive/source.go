@@ -2,137 +2,68 @@ package archive
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"syscall"
+	"path"
 	"time"
 
 	kopiafs "github.com/kopia/kopia/fs"
-	"github.com/kopia/kopia/fs/localfs"
-	"github.com/kopia/kopia/snapshot"
 	"golang.org/x/sys/unix"
 )
 
-// errPlaceholderName is the error for a file that kopia would treat as one of its own placeholders.
-var errPlaceholderName = errors.New(`file names that end with "` + localfs.ShallowEntrySuffix + `" cannot be saved: rename the file`)
-
-// folder is a directory to save, wrapped for kopia's uploader. It encodes file names, and opens
-// files only inside the top-level directory. Otherwise a container could replace a file with a
-// symbolic link at the right moment, so that a host file is saved and later restored into the
-// container's volume.
-type folder struct {
-	kopiafs.Directory
-	root *os.Root
-	path string // relative to root
-	name string // encoded with encodeName
-	// rereadFrom is a cutoff: files modified at or after this time are read even if they appear
-	// unchanged.
+// scannedTree presents the files that a spool lists to kopia's uploader.
+type scannedTree struct {
+	scanResult
+	spool  *os.File
+	source string   // the directory or file to save
+	root   *os.Root // the source, unless it is a file
+	// rereadFrom is a cutoff: files modified at or after this time are read even if they appear unchanged.
 	rereadFrom time.Time
+	hashes     *hashRecorder // set while a draft is uploaded
+	// draft is set if the spool is from Draft.Capture. It has the content of the files that are missing from the spool.
+	draft kopiafs.Entry
 }
 
-// openFolder opens the top directory of a snapshot. It leaves symbolic links in the path to the kernel,
-// because a descriptor in /proc may refer to a directory of another mount namespace.
-func openFolder(path string) (*folder, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
+// openScannedTree takes ownership of the spool.
+func openScannedTree(source string, spool *os.File, scanned scanResult) (*scannedTree, error) {
+	t := &scannedTree{scanResult: scanned, spool: spool, source: source}
+	if scanned.IsFile {
+		return t, nil
 	}
-	directory, err := localfs.Directory(path)
-	if err != nil {
-		return nil, err
+	var err error
+	if t.root, err = os.OpenRoot(source); err != nil {
+		return nil, errors.Join(wrapAs(ErrUnreadable, err), spool.Close())
 	}
-	root, err := os.OpenRoot(path)
-	if err != nil {
-		return nil, err
+	return t, nil
+}
+
+func (t *scannedTree) close() {
+	t.spool.Close()
+	if t.root != nil {
+		_ = t.root.Close() // opened only for reading
 	}
-	return &folder{Directory: topDirectory{directory, info}, root: root, path: ".", name: "/"}, nil
 }
 
-// topDirectory has the metadata of a directory, even if kopia has found a symbolic link to it.
-type topDirectory struct {
-	kopiafs.Directory
-	info fs.FileInfo
+func (t *scannedTree) top() kopiafs.Directory {
+	root := t.Root
+	root.EncodedName = "/"
+	return folder{sourceEntry{scannedFile: root, tree: t}}
 }
 
-func (d topDirectory) IsDir() bool        { return d.info.IsDir() }
-func (d topDirectory) Mode() fs.FileMode  { return d.info.Mode() }
-func (d topDirectory) ModTime() time.Time { return d.info.ModTime() }
-
-func (d topDirectory) Owner() kopiafs.OwnerInfo {
-	if stat, ok := d.info.Sys().(*syscall.Stat_t); ok {
-		return kopiafs.OwnerInfo{UserID: stat.Uid, GroupID: stat.Gid}
+// openLive opens the current file at a path. It opens files only inside the source. Otherwise a container could
+// replace a file with a symbolic link at the right moment, so that a host file is saved and later restored into the
+// container's volume. It does not block if the file has been replaced by a FIFO.
+func (t *scannedTree) openLive(at string) (opened *os.File, err error) {
+	const flags = os.O_RDONLY | unix.O_NONBLOCK
+	if t.IsFile {
+		opened, err = os.OpenFile(t.source, flags, 0)
+	} else {
+		opened, err = t.root.OpenFile(at, flags, 0)
 	}
-	return d.Directory.Owner()
-}
-
-func (f *folder) Name() string { return f.name }
-
-func (f *folder) Iterate(ctx context.Context) (kopiafs.DirectoryIterator, error) {
-	iterator, err := f.Directory.Iterate(ctx)
-	if err != nil {
-		return nil, wrapAs(ErrUnreadable, err)
-	}
-	return &entries{DirectoryIterator: iterator, folder: f}, nil
-}
-
-// entries iterates over a folder.
-type entries struct {
-	kopiafs.DirectoryIterator
-	folder *folder
-}
-
-func (e *entries) Next(ctx context.Context) (kopiafs.Entry, error) {
-	entry, err := e.DirectoryIterator.Next(ctx)
-	if err != nil || entry == nil {
-		return nil, wrapAs(ErrUnreadable, err)
-	}
-	if _, mark := entry.(snapshot.HasDirEntryOrNil); mark {
-		return unreadable{entry, wrapAs(ErrUnreadable, errPlaceholderName)}, nil
-	}
-	name := encodeName(entry.Name())
-	switch entry := entry.(type) {
-	case kopiafs.Directory:
-		return &folder{Directory: entry, root: e.folder.root, path: filepath.Join(e.folder.path, entry.Name()), name: name, rereadFrom: e.folder.rereadFrom}, nil
-	case kopiafs.Symlink:
-		return link{entry, name}, nil
-	case kopiafs.File:
-		return file{entry, e.folder, name}, nil
-	}
-	return entry, nil // sockets and other special files, which kopia skips
-}
-
-type link struct {
-	kopiafs.Symlink
-	name string
-}
-
-func (l link) Name() string { return l.name }
-
-type file struct {
-	kopiafs.File
-	folder *folder
-	name   string
-}
-
-func (f file) Name() string { return f.name }
-
-// Size returns -1 for a file that must be read again, so that kopia does not match the file with an
-// entry of an earlier snapshot. The snapshot records the number of bytes actually read, not this
-// value.
-func (f file) Size() int64 {
-	if !f.ModTime().Before(f.folder.rereadFrom) {
-		return -1
-	}
-	return f.File.Size()
-}
-
-// Open opens the file. It does not block if the file has been replaced by a FIFO.
-func (f file) Open(context.Context) (kopiafs.Reader, error) {
-	opened, err := f.folder.root.OpenFile(filepath.Join(f.folder.path, f.File.Name()), os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, wrapAs(ErrUnreadable, err)
 	}
@@ -143,35 +74,137 @@ func (f file) Open(context.Context) (kopiafs.Reader, error) {
 	if err != nil {
 		return nil, errors.Join(err, opened.Close())
 	}
-	return openFile{opened, f}, nil
+	return opened, nil
 }
 
-type openFile struct {
-	*os.File
-	entry kopiafs.Entry
+// sourceEntry implements kopiafs.Entry.
+type sourceEntry struct {
+	scannedFile
+	tree *scannedTree
+	path string // relative to the source, and not encoded
 }
 
-func (f openFile) Entry() (kopiafs.Entry, error) { return f.entry, nil }
+func (e sourceEntry) Name() string              { return e.EncodedName }
+func (e sourceEntry) Size() int64               { return e.Length }
+func (e sourceEntry) Mode() fs.FileMode         { return e.FileMode }
+func (e sourceEntry) ModTime() time.Time        { return time.Unix(0, e.Modified) }
+func (e sourceEntry) IsDir() bool               { return e.FileMode.IsDir() }
+func (sourceEntry) Sys() any                    { return nil }
+func (sourceEntry) Device() kopiafs.DeviceInfo  { return kopiafs.DeviceInfo{} }
+func (sourceEntry) LocalFilesystemPath() string { return "" }
+func (sourceEntry) Close()                      {}
 
-func (f openFile) Read(p []byte) (int, error) {
-	n, err := f.File.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
-		err = wrapAs(ErrUnreadable, err)
+func (e sourceEntry) Owner() kopiafs.OwnerInfo {
+	return kopiafs.OwnerInfo{UserID: e.UserID, GroupID: e.GroupID}
+}
+
+type folder struct{ sourceEntry }
+
+func (folder) SupportsMultipleIterations() bool { return true }
+
+func (f folder) Child(ctx context.Context, name string) (kopiafs.Entry, error) {
+	return kopiafs.IterateEntriesAndFindChild(ctx, f, name)
+}
+
+func (f folder) Iterate(context.Context) (kopiafs.DirectoryIterator, error) {
+	listing := json.NewDecoder(io.NewSectionReader(f.tree.spool, f.Children.At, f.Children.Length))
+	if err := expectToken(listing, json.Delim('[')); err != nil {
+		return nil, fmt.Errorf("read a temporary file: %w", err)
 	}
-	return n, err
+	return &entries{folder: f, listing: listing, addsAttributes: f.path == "" && len(f.tree.Attributes) > 0}, nil
 }
 
-// unreadable is an entry that cannot be saved.
-type unreadable struct {
-	kopiafs.Entry
-	err error
+// entries iterates over a folder.
+type entries struct {
+	folder         folder
+	listing        *json.Decoder
+	addsAttributes bool // the next entry is attributesFile
 }
 
-func (u unreadable) ErrorInfo() error { return u.err }
+func (*entries) Close() {}
+
+func (e *entries) Next(context.Context) (kopiafs.Entry, error) {
+	if e.addsAttributes {
+		e.addsAttributes = false
+		return newAttributesEntry(e.folder.tree), nil
+	}
+	if !e.listing.More() {
+		return nil, expectToken(e.listing, json.Delim(']'))
+	}
+	entry := sourceEntry{tree: e.folder.tree}
+	if err := e.listing.Decode(&entry.scannedFile); err != nil {
+		return nil, fmt.Errorf("read a temporary file: %w", err)
+	}
+	entry.path = path.Join(e.folder.path, decodeName(entry.EncodedName))
+	switch entry.FileMode.Type() {
+	case fs.ModeDir:
+		return folder{entry}, nil
+	case fs.ModeSymlink:
+		return link{entry}, nil
+	}
+	return file{entry}, nil
+}
+
+type link struct{ sourceEntry }
+
+func (l link) Readlink(context.Context) (string, error)     { return string(l.Target), nil }
+func (link) Resolve(context.Context) (kopiafs.Entry, error) { return nil, errors.ErrUnsupported }
+
+// unknownSize keeps kopia from matching a file with an entry of an earlier snapshot. The snapshot records the number
+// of bytes actually read, not this value.
+const unknownSize = -1
+
+type file struct{ sourceEntry }
+
+func (f file) Size() int64 {
+	mayHaveChanged := f.tree.draft == nil && !f.ModTime().Before(f.tree.rereadFrom)
+	if mayHaveChanged || f.Blocks != nil {
+		return unknownSize
+	}
+	return f.Length
+}
+
+func (f file) Open(ctx context.Context) (kopiafs.Reader, error) {
+	if f.tree.draft != nil {
+		return openCaptured(ctx, f)
+	}
+	live, err := f.tree.openLive(f.path)
+	if err != nil {
+		return nil, err
+	}
+	content := readerFunc(func(p []byte) (int, error) {
+		n, err := live.Read(p)
+		if err != nil && !errors.Is(err, io.EOF) {
+			err = wrapAs(ErrUnreadable, err)
+		}
+		return n, err
+	})
+	return entryReader{f.tree.hashes.observe(f, content), f, live.Close}, nil
+}
+
+// entryReader implements kopiafs.Reader.
+type entryReader struct {
+	io.Reader
+	entry kopiafs.Entry
+	close func() error // may be nil
+}
+
+func (r entryReader) Entry() (kopiafs.Entry, error) { return r.entry, nil }
+func (entryReader) Seek(int64, int) (int64, error)  { return 0, errors.ErrUnsupported }
+
+func (r entryReader) Close() error {
+	if r.close == nil {
+		return nil
+	}
+	return r.close()
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 var (
-	_ kopiafs.Directory  = (*folder)(nil)
-	_ kopiafs.File       = file{}
-	_ kopiafs.Symlink    = link{}
-	_ kopiafs.ErrorEntry = unreadable{}
+	_ kopiafs.Directory = folder{}
+	_ kopiafs.File      = file{}
+	_ kopiafs.Symlink   = link{}
 )

@@ -48,15 +48,12 @@ func ServeAtOnce(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	return runWorker(ctx, stdin, stdout, func() error { return nil })
 }
 
-// runWorker handles one request. It first calls the function yield, which may lower the process's
-// priority.
+// runWorker handles one request. Unless a service waits for it, runWorker first calls the function
+// yield, which may lower the process's priority.
 func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield func() error) error {
 	output := os.NewFile(answerFile, "answer")
 	if _, err := output.Stat(); err != nil {
 		return fmt.Errorf("this command is internal to jacod, which reads the answer from descriptor %d: %w", answerFile, err)
-	}
-	if err := yield(); err != nil {
-		return err
 	}
 	runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), maxProcs))
 	debug.SetMemoryLimit(memoryLimit)
@@ -71,17 +68,21 @@ func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield fun
 		return errors.New("the request is not valid JSON for this version") // omit the JSON error, which could quote a secret
 	}
 	clear(line)
+	// A sandbox may refuse the write, which must not prevent backups.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte(oomScore), 0)
+	if !r.WritersStopped {
+		if err := yield(); err != nil {
+			return err
+		}
+	}
 	if err := json.NewEncoder(output).Encode(handleRequest(ctx, r, input, stdout)); err != nil {
 		return fmt.Errorf("write answer: %w", err)
 	}
 	return nil
 }
 
-// lowerPriority gives the process group the lowest CPU and I/O priority. It also gives up the protection from
-// out-of-memory kills that the process has inherited from jacod.
+// lowerPriority gives the process group the lowest CPU and I/O priority.
 func lowerPriority() error {
-	// A sandbox may refuse the write, which must not prevent backups.
-	_ = os.WriteFile("/proc/self/oom_score_adj", []byte(oomScore), 0)
 	if err := unix.Setpriority(unix.PRIO_PGRP, 0, 19); err != nil {
 		return fmt.Errorf("lower the priority: %w", err)
 	}
@@ -178,7 +179,7 @@ func (w *worker) do(ctx context.Context, a *answer) (err error) {
 	defer func() { _ = repository.Close(ctx) }() // everything was flushed, or has failed
 	switch w.Task {
 	case saveFiles, saveStream:
-		a.Snapshots, err = w.save(ctx, repository)
+		a.Snapshots, err = w.save(ctx, repository, &a.Draft)
 	case list:
 		a.Snapshots, err = w.list(ctx, repository)
 	case restoreFiles:

@@ -38,6 +38,8 @@ var (
 type Archive interface {
 	// Save backs up a directory, or a stream up to io.EOF. A failed Save leaves no backup.
 	Save(ctx context.Context, to *desired.BackupTarget, of cluster.DataName, from Contents) (Info, error)
+	// Draft begins a backup of files that are in use. The caller must close the result.
+	Draft(ctx context.Context, to *desired.BackupTarget, of cluster.DataName, from Contents) (Draft, error)
 	// List returns the backups of a volume made by any cluster, oldest first.
 	List(ctx context.Context, at *desired.BackupTarget, of cluster.DataName) ([]Info, error)
 	// Locked returns the repositories of a volume's deployment that no known password opens.
@@ -56,6 +58,25 @@ type Archive interface {
 	Remove(ctx context.Context, at *desired.BackupTarget, of cluster.DataName, ids []string) error
 }
 
+// Draft is an upload of files that were in use. It is not a backup, and is never listed.
+type Draft interface {
+	// Capture records on the local disk how the files differ from the draft, and replaces the previous capture. It
+	// does not use the target, and returns context.Cause(ctx) as soon as ctx is done.
+	Capture(ctx context.Context) (Changes, error)
+	// Save stores the files as the last Capture found them, in a backup with the given start time.
+	Save(ctx context.Context, at time.Time) (Info, error)
+	// Close deletes the capture.
+	Close()
+}
+
+// Changes describes how files differ from their Draft.
+type Changes struct {
+	// Any is false if no file has changed since the draft began. The capture is then consistent without a pause.
+	Any bool
+	// Copied is the number of bytes that were copied, even if the capture failed. A newer draft reduces it.
+	Copied int64
+}
+
 // LockedRepository is a repository that no known password opens.
 type LockedRepository struct {
 	Folder  string // in the target
@@ -64,14 +85,16 @@ type LockedRepository struct {
 
 // Contents is the input of a backup: a stream if Stream is set, otherwise a local directory.
 type Contents struct {
+	// Directory may also be a regular file. The backup then holds only that file, under the name FileName.
 	Directory string
+	FileName  string
 	Stream    io.Reader
-	// Draft uploads the directory only to speed up the next Save. A draft is not a backup and is
-	// never listed.
-	Draft bool
+	// WritersStopped is set if no container writes to the directory, and a service is down until Save returns. Save
+	// then runs at normal priority, and skips the steps that only running writers need.
+	WritersStopped bool
 	// Repair makes Save check the stored data that it would reuse, and upload the damaged parts
 	// again. Set it when the previous backup failed verification. A repair reads the whole previous
-	// backup, so if a draft is uploaded first, set Repair only on the draft.
+	// backup.
 	Repair bool
 	// KeysChanged is set for a node's first backup of the cluster's state with the current keys and passwords.
 	KeysChanged bool

@@ -35,20 +35,34 @@ func (e *Engine) OpenDirectory(ctx context.Context, d engine.HostDirectory) (pat
 	if err != nil {
 		return "", nil, err
 	}
-	// The final slash makes lstat follow the link.
-	return fmt.Sprintf("/proc/%s/fd/%d/", self, file.Fd()), func() { file.Close() }, nil
+	path = fmt.Sprintf("/proc/%s/fd/%d", self, file.Fd())
+	if info, err := file.Stat(); err == nil && info.IsDir() {
+		path += "/" // makes lstat follow the link
+	}
+	return path, func() { file.Close() }, nil
 }
 
-// openConfined opens a directory without following symbolic links out of its root.
+// openConfined opens a directory or regular file without following symbolic links out of its root.
 func openConfined(d engine.HostDirectory) (*os.File, error) {
-	const flags = os.O_RDONLY | syscall.O_DIRECTORY
 	if d.Root == "" {
-		return os.OpenFile(d.Path, flags, 0)
+		return openData(os.Stat, os.OpenFile, d.Path, d.MayBeFile)
 	}
 	root, err := os.OpenRoot(d.Root)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = root.Close() }() // closing a directory cannot lose data
-	return root.OpenFile(request.BelowRoot(d.Path, d.Root), flags, 0)
+	return openData(root.Stat, root.OpenFile, request.BelowRoot(d.Path, d.Root), d.MayBeFile)
+}
+
+// openData opens a directory, or a regular file if mayBeFile is set. It returns ENOTDIR for any other file, because
+// opening a device can have side effects.
+func openData(
+	stat func(string) (os.FileInfo, error), open func(string, int, os.FileMode) (*os.File, error),
+	path string, mayBeFile bool,
+) (*os.File, error) {
+	if info, err := stat(path); mayBeFile && err == nil && info.Mode().IsRegular() {
+		return open(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	}
+	return open(path, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 }

@@ -64,19 +64,13 @@ func (*Engine) ScanFiles(ctx context.Context, directory string, since time.Time)
 		}
 		name, _ := filepath.Rel(directory, path) // cannot fail: the walk stays inside the directory
 		var s unix.Statx_t
-		const fields = unix.STATX_SIZE | unix.STATX_MTIME | unix.STATX_CTIME | unix.STATX_BTIME
+		const fields = unix.STATX_SIZE | unix.STATX_CTIME
 		if unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, fields, &s) != nil {
 			return ctx.Err()
 		}
 		scan.Bytes += int64(s.Size)
 		if !statxTime(s.Ctime).Before(since) {
 			scan.Written += int64(s.Size)
-		}
-		if modified := statxTime(s.Mtime); modified.After(since) && !modified.After(time.Now()) &&
-			(s.Mask&unix.STATX_BTIME == 0 || !statxTime(s.Btime).After(since)) {
-			if scan.Changed++; scan.Changed == 1 {
-				scan.ChangedFile = name
-			}
 		}
 		if scan.Database != "" {
 			return ctx.Err()
@@ -87,9 +81,6 @@ func (*Engine) ScanFiles(ctx context.Context, directory string, since time.Time)
 			if headerReads++; hasHeader(root, name, "SQLite format 3\x00") {
 				scan.Database = "SQLite"
 			}
-		}
-		if scan.Database != "" {
-			scan.DatabaseFile = name
 		}
 		return ctx.Err()
 	})

@@ -35,24 +35,9 @@ func TestScanFindsDatabases(t *testing.T) {
 		writeScanned(t, directory, test.file, test.content)
 		writeScanned(t, directory, "z", "12345")
 		scan, err := new(Engine).ScanFiles(t.Context(), directory, time.Now())
-		if err != nil || scan.Database != test.want || test.want != "" && scan.DatabaseFile != test.file || scan.Bytes != int64(len(test.content)+5) {
+		if err != nil || scan.Database != test.want || scan.Bytes != int64(len(test.content)+5) {
 			t.Errorf("%s: %+v, %v; want %q", test.file, scan, err, test.want)
 		}
-	}
-}
-
-func TestScanCountsChangedFiles(t *testing.T) {
-	directory := t.TempDir()
-	writeScanned(t, directory, "untouched", "x")
-	changed, future := writeScanned(t, directory, "log/changed", "x"), writeScanned(t, directory, "future", "x")
-	since := time.Now()
-	for path, at := range map[string]time.Time{changed: since.Add(time.Nanosecond), future: since.Add(24 * time.Hour)} {
-		if err := os.Chtimes(path, at, at); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if scan, err := new(Engine).ScanFiles(t.Context(), directory, since); err != nil || scan.Changed != 1 || scan.ChangedFile != "log/changed" {
-		t.Errorf("%+v, %v; want only log/changed", scan, err)
 	}
 }
 

@@ -31,6 +31,7 @@ type HostDirectory struct {
 	// Root is the directory that symbolic links must not leave, or ""; see ContainerSpec.HostRoots.
 	Root       string
 	Privileges []string // of the revision
+	MayBeFile  bool     // a regular file is accepted too
 }
 
 // DirectoryOpener reads the directories of an engine's host.
@@ -103,8 +104,7 @@ func (m CopyMark) Discardable() bool { return m.Restoring || m.Unused }
 type Inspector interface {
 	// DiskSpace returns the free and total bytes of the file system that holds a directory.
 	DiskSpace(directory string) (free, total int64, err error)
-	// ScanFiles summarizes the files below a directory. FileScan.Changed counts the files that were
-	// modified after the given time.
+	// ScanFiles summarizes the files below a directory. See FileScan.Written for the time.
 	ScanFiles(ctx context.Context, directory string, since time.Time) (FileScan, error)
 	// LayerWrites returns the size of a container's writable layer and the paths added to it.
 	LayerWrites(ctx context.Context, id string) (size int64, added []string, err error)
@@ -115,17 +115,13 @@ type Inspector interface {
 	Idle(ctx context.Context, id string) bool
 }
 
-// FileScan summarizes the regular files of a directory tree. Paths are relative to its root.
+// FileScan summarizes the regular files of a directory tree.
 type FileScan struct {
 	Bytes int64
-	// Database is the product whose files were found, such as "PostgreSQL", and DatabaseFile is the
-	// file that identified it. Both are empty if there is no database.
-	Database, DatabaseFile string
-	// Changed is the number of files that existed at the time passed to ScanFiles, and were
-	// modified afterwards. ChangedFile is the first such file.
-	Changed     int
-	ChangedFile string
-	// Written is the size of the files that were created or changed after that time, even if they got an older date.
+	// Database is the product whose files were found, such as "PostgreSQL", or "".
+	Database string
+	// Written is the size of the files that were created or changed after the time passed to ScanFiles, even if they
+	// got an older date.
 	Written int64
 }
 

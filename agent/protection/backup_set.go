@@ -6,10 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/backup"
-	"github.com/jaco-sh/jaco/agent/engine"
+)
+
+const (
+	// defaultPauseTimeout limits how long a backup reads files while their writers are paused. It is
+	// acceptedPauseTimeout if x-jaco-backup has `pause: true`.
+	defaultPauseTimeout  = 5 * time.Second
+	acceptedPauseTimeout = 5 * time.Minute
+	// A volume gets another draft, up to maxDrafts, if over maxCopiedBytes have changed since its last draft.
+	maxCopiedBytes = 32 << 20
+	maxDrafts      = 3
 )
 
 // saveResult is the outcome of saving one volume.
@@ -18,94 +28,148 @@ type saveResult struct {
 	err   error
 }
 
-// saveFiles saves the files of a volume or host path without pausing any container.
-func (k *backupKeeper) saveFiles(ctx context.Context, r *backup.Run, contents backup.Contents) (saved backup.Info, err error) {
-	var release func()
-	if contents.Directory, release, err = k.openSource(ctx, r); err != nil {
+// saveFiles saves the files of a volume or host path in one pass, without pausing any container. Unless the volume has
+// `pause: false`, the caller must have stopped its writers.
+func (k *backupKeeper) saveFiles(ctx context.Context, r *backup.Run, contents backup.Contents) (backup.Info, error) {
+	release, err := k.openSource(ctx, r, &contents)
+	if err != nil {
 		return backup.Info{}, err
 	}
 	defer release()
-	k.checker.markSaving(ctx, r.DockerName)
-	saved, err = k.Archive.Save(ctx, r.Target, r.Name, contents)
-	if errors.Is(err, backup.ErrDamaged) && !contents.Repair { // the previous backup is damaged
-		contents.Repair = true
+	contents.WritersStopped = contents.WritersStopped || r.Volume.Backup.Pause
+	return withRepair(contents, func(contents backup.Contents) (backup.Info, error) {
 		k.checker.markSaving(ctx, r.DockerName)
 		return k.Archive.Save(ctx, r.Target, r.Name, contents)
-	}
-	return saved, err
+	})
 }
 
-// savePaused saves a set of volumes with one timestamp, while the containers that write to them are
-// paused. It first uploads a draft of each volume, so that the pause lasts only while the latest
-// changes are read. If the drafts of all due volumes fail, savePaused pauses no container and
-// returns results only for the due volumes.
+// withRepair repeats an upload with Contents.Repair if it finds that the previous backup is damaged.
+func withRepair[T any](contents backup.Contents, upload func(backup.Contents) (T, error)) (T, error) {
+	result, err := upload(contents)
+	if errors.Is(err, backup.ErrDamaged) && !contents.Repair {
+		contents.Repair = true
+		return upload(contents)
+	}
+	return result, err
+}
+
+// savePaused saves a set of volumes as they were at one moment. It uploads a draft of each volume, pauses their
+// writers only to capture the latest changes on the local disk, and then uploads those changes. If all due volumes
+// fail before the pause, savePaused pauses no container, and returns results only for the due volumes.
 func (k *backupKeeper) savePaused(ctx context.Context, set backup.Set) []saveResult {
-	results := make([]saveResult, len(set.Runs))
-	var drafted []*backup.Run
+	var volumes pausedSet
 	for i, r := range set.Runs {
-		if i == set.Due && len(drafted) == 0 {
+		if i == set.Due && len(volumes.withoutFailed()) == 0 {
 			break
 		}
-		draft := r.Contents()
-		draft.Draft = true
-		if results[i].saved, results[i].err = k.saveFiles(ctx, r, draft); results[i].err == nil {
-			drafted = append(drafted, r)
+		v := &pausedVolume{run: r, contents: r.Contents()}
+		volumes = append(volumes, v)
+		var release func()
+		if release, v.err = k.openSource(ctx, r, &v.contents); v.err == nil {
+			defer release()
+			defer v.closeDraft()
+			v.uploadDraft(ctx, k.Archive)
 		}
 	}
-	if len(drafted) == 0 {
-		return results[:set.Due]
+	at := volumes.rehearse(ctx, k.Archive)
+	if due := volumes[:set.Due]; len(due.withoutFailed()) == 0 {
+		volumes = due
 	}
-	thaw, err := k.freeze(ctx, drafted)
-	defer thaw()
-	frozenAt := time.Now()
-	for i, r := range set.Runs {
-		result := &results[i]
-		if result.err = cmp.Or(result.err, err); result.err != nil {
-			continue
+	ready := volumes.withoutFailed()
+	if slices.ContainsFunc(ready, func(v *pausedVolume) bool { return v.changes.Any }) {
+		err := k.whilePaused(ctx, ready.runs(), func() { at = ready.capture(ctx) })
+		for _, v := range ready {
+			v.err = cmp.Or(v.err, err)
 		}
-		contents, added := r.Contents(), result.saved.Added
-		contents.At, contents.Repair = frozenAt, false // any repair was done with the draft
-		result.saved, result.err = k.saveFiles(ctx, r, contents)
-		result.saved.Added += added
+	}
+	results := make([]saveResult, len(volumes))
+	for i, v := range volumes {
+		if results[i].err = v.err; v.err == nil {
+			k.checker.markSaving(ctx, v.run.DockerName)
+			results[i].saved, results[i].err = v.draft.Save(ctx, at)
+		}
 	}
 	return results
 }
 
-// freeze pauses the containers that can write to the data of any run. The returned function unpauses
-// them, and works even after ctx is done. The caller must call that function even after an error.
-func (k *backupKeeper) freeze(ctx context.Context, runs []*backup.Run) (thaw func(), err error) {
-	var frozen []engine.Container
-	thaw = func() {
-		for _, c := range frozen {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), k.cfg.CallTimeout)
-			if err := k.Data.Unpause(ctx, c.ID); err != nil && !errors.Is(err, engine.ErrNotFound) {
-				k.Log.Error("cannot unpause a container after a backup; run docker unpause", "container", c.Name, "error", err)
-			}
-			cancel()
-			k.Containers.Frozen(c.Labels[engine.LabelReplica], false)
-		}
-	}
-	writers, err := k.runningWriters(ctx, runs...)
-	if err != nil {
-		return thaw, err
-	}
-	for _, c := range writers {
-		k.Containers.Frozen(c.Labels[engine.LabelReplica], true)
-		frozen = append(frozen, c)
-		if err := k.Data.Pause(ctx, c.ID); err != nil {
-			return thaw, fmt.Errorf("pause container %s: %w", c.Name, err)
-		}
-	}
-	return thaw, nil
+// pausedVolume is the progress of one volume in savePaused.
+type pausedVolume struct {
+	run      *backup.Run
+	contents backup.Contents
+	draft    backup.Draft
+	changes  backup.Changes // found by the last capture
+	err      error          // of the last draft or capture
 }
 
-// runningWriters returns the running containers that can write to the data of any run.
-func (k *backupKeeper) runningWriters(ctx context.Context, runs ...*backup.Run) ([]engine.Container, error) {
-	all, err := engine.Call(ctx, k.cfg.CallTimeout, k.Engine.ListAll)
-	if err != nil {
-		return nil, fmt.Errorf("list the containers that use the volume: %w", err)
+func (v *pausedVolume) uploadDraft(ctx context.Context, archive backup.Archive) {
+	v.closeDraft()
+	v.changes = backup.Changes{}
+	v.draft, v.err = withRepair(v.contents, func(contents backup.Contents) (backup.Draft, error) {
+		return archive.Draft(ctx, v.run.Target, v.run.Name, contents)
+	})
+	v.contents.Repair = false
+}
+
+func (v *pausedVolume) closeDraft() {
+	if v.draft != nil {
+		v.draft.Close()
 	}
-	return slices.DeleteFunc(all, func(c engine.Container) bool {
-		return c.Status != engine.StatusRunning || !slices.ContainsFunc(runs, func(r *backup.Run) bool { return k.writesTo(&c, r) })
-	}), nil
+}
+
+// capture records the changes since the draft. It fails if that takes longer than the writers may be paused.
+func (v *pausedVolume) capture(ctx context.Context) {
+	timeout := defaultPauseTimeout
+	remedy := fmt.Sprintf("in x-jaco-backup, add a dump, or set pause: true to allow a pause of %s", acceptedPauseTimeout)
+	if v.run.Volume.Backup.HasMethod {
+		timeout = acceptedPauseTimeout
+		remedy = "in x-jaco-backup, replace pause with a dump"
+	}
+	tooSlow := fmt.Errorf("reading the latest changes would pause the service for over %s; %s", timeout, remedy)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, tooSlow)
+	defer cancel()
+	v.changes, v.err = v.draft.Capture(ctx)
+}
+
+// pausedSet holds volumes that are saved at the same moment.
+type pausedSet []*pausedVolume
+
+func (s pausedSet) withoutFailed() pausedSet {
+	return slices.DeleteFunc(slices.Clone(s), func(v *pausedVolume) bool { return v.err != nil })
+}
+
+func (s pausedSet) runs() (runs []*backup.Run) {
+	for _, v := range s {
+		runs = append(runs, v.run)
+	}
+	return runs
+}
+
+// capture captures the volumes concurrently, and returns when it began.
+func (s pausedSet) capture(ctx context.Context) time.Time {
+	began := time.Now()
+	var group sync.WaitGroup
+	for _, v := range s {
+		group.Go(func() { v.capture(ctx) })
+	}
+	group.Wait()
+	return began
+}
+
+// rehearse captures the volumes while their writers run, and returns when it began the last capture. That fills the
+// kernel's caches, and fails a volume that is too slow before any container is paused for it. It also shows whether a
+// volume needs a newer draft, and whether any file is changing at all.
+func (s pausedSet) rehearse(ctx context.Context, archive backup.Archive) time.Time {
+	for drafts := 1; ; drafts++ {
+		at := s.withoutFailed().capture(ctx)
+		isDone := true
+		for _, v := range s {
+			if drafts < maxDrafts && v.changes.Copied > maxCopiedBytes {
+				v.uploadDraft(ctx, archive)
+				isDone = false
+			}
+		}
+		if isDone {
+			return at
+		}
+	}
 }

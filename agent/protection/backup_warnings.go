@@ -39,48 +39,39 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backup.Run, saved *
 	if err != nil || len(writers) == 0 {
 		return nil
 	}
-	scan := engine.FileScan{Bytes: saved.Size}
-	if !r.Volume.Backup.Pause {
-		directory, release, err := k.openSource(ctx, r)
-		if err != nil {
+	size := saved.Size
+	if saved.Stream {
+		if size, err = k.sourceSize(ctx, r); err != nil {
 			return nil
 		}
-		defer release()
-		if scan, err = k.Inspector.ScanFiles(ctx, directory, saved.At); err != nil {
-			return nil
-		}
-	}
-	var warnings []cluster.BackupWarning
-	switch {
-	case saved.Stream:
-	case scan.Database != "":
-		warnings = append(warnings, cluster.BackupWarning{
-			Kind: cluster.BackupLiveDatabase, Path: scan.DatabaseFile,
-			Message: fmt.Sprintf("the files of a running %s database (%s) were copied, so the backup may be corrupt", scan.Database, scan.DatabaseFile),
-			Remedy:  "add dump or pause: true to x-jaco-backup",
-		})
-	case scan.Changed > 0:
-		warnings = append(warnings, cluster.BackupWarning{
-			Kind: cluster.BackupFilesChanged, Path: scan.ChangedFile,
-			Message: fmt.Sprintf("files changed during the backup (%d, such as %s), so they may be inconsistent", scan.Changed, scan.ChangedFile),
-			Remedy:  "add pause: true to x-jaco-backup",
-		})
 	}
 	for i := range writers {
-		if where, kind := k.missedPath(ctx, r, &writers[i], scan.Bytes); where != "" {
-			warnings = append(warnings, cluster.BackupWarning{
-				Kind: cluster.BackupMissesPath, Path: where,
-				Message: fmt.Sprintf("service %s writes to %s, which is in %s and is not part of this backup", writers[i].Labels[engine.LabelService], where, kind),
-				Remedy:  "mount a named volume with x-jaco-backup at that path; first copy any files out of the writable layer, because an update discards them",
-			})
-			break
+		where, kind := k.missedPath(ctx, r, &writers[i], size)
+		if where == "" {
+			continue
 		}
+		service := writers[i].Labels[engine.LabelService]
+		message := fmt.Sprintf("service %s writes to %s, which is in %s and is not part of this backup", service, where, kind)
+		return []cluster.BackupWarning{{
+			// File names come from containers.
+			Kind: cluster.BackupMissesPath, Path: engine.Reason(where), Message: engine.Reason(message),
+			Remedy: "mount a named volume at that path; " +
+				"first copy any files out of the writable layer, because an update discards them",
+		}}
 	}
-	for i := range warnings { // file names come from containers
-		w := &warnings[i]
-		w.Path, w.Message = engine.Reason(w.Path), engine.Reason(w.Message)
+	return nil
+}
+
+// sourceSize returns the size of the files in the volume or host path that a run backs up.
+func (k *backupKeeper) sourceSize(ctx context.Context, r *backup.Run) (int64, error) {
+	var source backup.Contents
+	release, err := k.openSource(ctx, r, &source)
+	if err != nil {
+		return 0, err
 	}
-	return warnings
+	defer release()
+	scan, err := k.Inspector.ScanFiles(ctx, source.Directory, time.Now())
+	return scan.Bytes, err
 }
 
 func (k *backupKeeper) scanVolume(ctx context.Context, volume string, since time.Time) (engine.FileScan, error) {

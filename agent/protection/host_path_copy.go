@@ -34,7 +34,7 @@ func (c pathCopy) run(ctx context.Context) (copied bool, err error) {
 	if err := c.checkNoWriter(ctx, path); err != nil {
 		return false, err
 	}
-	source, release, err := c.paths.open(ctx, c.start.Accepted, path)
+	source, release, err := c.paths.open(ctx, c.start.Accepted, engine.HostDirectory{Path: path})
 	if err != nil {
 		return false, c.retryLater(err)
 	}

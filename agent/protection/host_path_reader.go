@@ -38,13 +38,19 @@ func (r *pathReader) content(ctx context.Context, path string) cluster.PathConte
 
 // open returns a directory that has the files of a host path until release is called. It fails if the revision
 // has no privilege to mount the path, or if the path is empty, because its disk may be missing.
-func (r *pathReader) open(ctx context.Context, a *verified.Accepted, path string) (directory string, release func(), err error) {
+// It sets the Root and Privileges of the request.
+func (r *pathReader) open(
+	ctx context.Context, a *verified.Accepted, request engine.HostDirectory,
+) (directory string, release func(), err error) {
+	path := request.Path
+	request.Root = a.HostRoots[path]
+	request.Privileges = a.Privileges
 	if content := r.content(ctx, path); content == cluster.PathEmpty || content == cluster.PathUnreadable {
 		return "", nil, fmt.Errorf("host path %s is empty or not mounted on node %s; mount its disk, or if the path should be empty, create any file in it", path, r.cfg.Node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, pathTimeout)
 	defer cancel()
-	directory, release, err = r.opener.OpenDirectory(ctx, engine.HostDirectory{Path: path, Root: a.HostRoots[path], Privileges: a.Privileges})
+	directory, release, err = r.opener.OpenDirectory(ctx, request)
 	if err != nil {
 		return "", nil, fmt.Errorf("read host path %s: %w", path, err)
 	}

@@ -9,12 +9,12 @@ import (
 	"io/fs"
 	"os"
 	"runtime"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/jaco-sh/jaco/agent/xattr"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
@@ -276,54 +276,10 @@ func (s *server) attributes() ([]*jacov1.CopyAttribute, error) {
 		return nil, err
 	}
 	defer file.Close()
-	return attributesOf(fmt.Sprintf("/proc/self/fd/%d", file.Fd()))
-}
-
-// attributesOf reads the extended attributes of a path, omitting those that are not copied.
-func attributesOf(file string) ([]*jacov1.CopyAttribute, error) {
-	names, err := readSized(func(b []byte) (int, error) { return unix.Listxattr(file, b) })
-	if errors.Is(err, unix.ENOTSUP) {
-		return nil, nil
+	found, err := xattr.Read(xattr.Path(int(file.Fd())))
+	var attributes []*jacov1.CopyAttribute
+	for name, value := range found {
+		attributes = append(attributes, &jacov1.CopyAttribute{Name: name, Value: value})
 	}
-	if err != nil {
-		return nil, err
-	}
-	var out []*jacov1.CopyAttribute
-	for name := range strings.SplitSeq(strings.TrimSuffix(string(names), "\x00"), "\x00") {
-		if !isCopiedAttribute(name) {
-			continue
-		}
-		value, err := readSized(func(b []byte) (int, error) { return unix.Getxattr(file, name, b) })
-		if errors.Is(err, unix.ENODATA) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, &jacov1.CopyAttribute{Name: name, Value: value})
-	}
-	return out, nil
-}
-
-// isCopiedAttribute reports whether an extended attribute is copied. Attributes that are specific
-// to a node, such as SELinux labels, are not.
-func isCopiedAttribute(name string) bool {
-	return strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "trusted.") || strings.HasPrefix(name, "system.posix_acl_") ||
-		name == "security.capability"
-}
-
-// readSized reads a value of unknown size, such as an extended attribute. It calls the callback
-// once to get the size, and again to fetch the value. It retries if the value grows between the
-// calls.
-func readSized(read func([]byte) (int, error)) ([]byte, error) {
-	for {
-		n, err := read(nil)
-		if err != nil || n == 0 {
-			return nil, err
-		}
-		buffer := make([]byte, n)
-		if n, err = read(buffer); !errors.Is(err, unix.ERANGE) {
-			return buffer[:max(n, 0)], err
-		}
-	}
+	return attributes, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/jaco-sh/jaco/agent/xattr"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
@@ -47,13 +49,12 @@ func describe(t *testing.T, directory string) string {
 			fmt.Fprintf(&out, " =%s", names[e.GetInode()])
 		}
 		if kindOf(e) != unix.S_IFLNK {
-			attributes, err := attributesOf(filepath.Join(directory, name))
+			attributes, err := xattr.Read(filepath.Join(directory, name))
 			if err != nil {
 				return err
 			}
-			slices.SortFunc(attributes, func(a, b *jacov1.CopyAttribute) int { return strings.Compare(a.GetName(), b.GetName()) })
-			for _, a := range attributes {
-				fmt.Fprintf(&out, " %s=%x", a.GetName(), a.GetValue())
+			for _, name := range slices.Sorted(maps.Keys(attributes)) {
+				fmt.Fprintf(&out, " %s=%x", name, attributes[name])
 			}
 		}
 		if kindOf(e) == unix.S_IFREG {

@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/jaco-sh/jaco/agent/xattr"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
@@ -234,33 +234,20 @@ func (p *puller) setAttributes(e *jacov1.CopyEntry, attributes []*jacov1.CopyAtt
 	if err := unix.Fchmodat(directory, base, e.GetMode()&permissions, 0); err != nil {
 		return err
 	}
-	file := fmt.Sprintf("/proc/self/fd/%d/%s", directory, base)
-	has, err := attributesOf(file)
+	wanted := xattr.Attributes{}
+	for _, a := range attributes {
+		wanted[a.GetName()] = a.GetValue()
+	}
+	file, err := openAt(directory, base, unix.O_PATH)
 	if err != nil {
 		return err
 	}
-	for _, old := range has {
-		if !slices.ContainsFunc(attributes, func(a *jacov1.CopyAttribute) bool { return a.GetName() == old.GetName() }) {
-			if err := unix.Lremovexattr(file, old.GetName()); err != nil {
-				return err
-			}
-		}
+	defer file.Close()
+	err = xattr.Write(xattr.Path(int(file.Fd())), wanted)
+	if errors.Is(err, xattr.ErrNotAllowed) {
+		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	for _, a := range attributes {
-		if !isCopiedAttribute(a.GetName()) {
-			return fmt.Errorf("%w: extended attribute %q is not allowed", ErrMalformed, a.GetName())
-		}
-		same := func(o *jacov1.CopyAttribute) bool {
-			return a.GetName() == o.GetName() && bytes.Equal(a.GetValue(), o.GetValue())
-		}
-		if slices.ContainsFunc(has, same) {
-			continue
-		}
-		if err := unix.Lsetxattr(file, a.GetName(), a.GetValue(), 0); err != nil {
-			return fmt.Errorf("%s: %w", a.GetName(), err)
-		}
-	}
-	return nil
+	return err
 }
 
 // setTime sets a file's modification time.

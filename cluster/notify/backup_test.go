@@ -31,7 +31,7 @@ func TestFailoverNotice(t *testing.T) {
 func TestBackupWarningNotice(t *testing.T) {
 	warned := func(message string) fact {
 		f, _ := backupFact(&status.Cluster{}, &status.Backup{Deployment: "shop", Volume: "data", State: status.BackupOK,
-			Warnings: []cluster.BackupWarning{{Kind: cluster.BackupFilesChanged, Message: message, Remedy: "add pause"}}})
+			Warnings: []cluster.BackupWarning{{Kind: "files-changed", Message: message, Remedy: "add pause"}}})
 		return f
 	}
 	first, second := warned("2 files changed"), warned("3 files changed")

@@ -57,7 +57,7 @@ func TestStoredKeys(t *testing.T) {
 			},
 			Backups: []status.Backup{
 				{Deployment: "a", Volume: "bad", State: status.BackupFailed, Reason: text}, {Deployment: "a", Volume: "good", State: status.BackupOK},
-				{Deployment: "a", Volume: "odd", State: status.BackupOK, Warnings: []cluster.BackupWarning{{Kind: cluster.BackupFilesChanged, Message: text}}},
+				{Deployment: "a", Volume: "odd", State: status.BackupOK, Warnings: []cluster.BackupWarning{{Kind: "files-changed", Message: text}}},
 			},
 			Volumes: []status.Volume{{Deployment: "a", Name: "data", State: cluster.VolumeSuperseded, RestoredFrom: &at}},
 		},

@@ -171,6 +171,22 @@ func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name cluster.
 	return saved, err
 }
 
+// Draft returns a draft whose files never change, so no container is paused.
+func (s saver) Draft(
+	_ context.Context, to *desired.BackupTarget, name cluster.DataName, from backup.Contents,
+) (backup.Draft, error) {
+	return idleDraft(func(ctx context.Context, at time.Time) (backup.Info, error) {
+		from.At = at
+		return s.Save(ctx, to, name, from)
+	}), nil
+}
+
+type idleDraft func(context.Context, time.Time) (backup.Info, error)
+
+func (idleDraft) Capture(context.Context) (backup.Changes, error)               { return backup.Changes{}, nil }
+func (d idleDraft) Save(ctx context.Context, at time.Time) (backup.Info, error) { return d(ctx, at) }
+func (idleDraft) Close()                                                        {}
+
 func (s saver) List(ctx context.Context, at *desired.BackupTarget, name cluster.DataName) (all []backup.Info, err error) {
 	passwords, err := s.targetPasswords(ctx, at)
 	if err != nil {

@@ -127,8 +127,8 @@ func TestVerification(t *testing.T) {
 	await("broken", "the failure in the pipe", func(b *status.Backup) bool {
 		return b.State == status.BackupFailed && b.SavedAt == nil && strings.Contains(b.Reason, "exit status") && !strings.Contains(b.Reason, "does not exist")
 	})
-	await("files", "warnings about the database files and the layer", func(b *status.Backup) bool {
-		return b.Verification == cluster.VerifiedReadBack && len(b.Warnings) == 2 && b.Warnings[0].Kind == cluster.BackupLiveDatabase && b.Warnings[1].Path == "/orders"
+	await("files", "a warning about the layer", func(b *status.Backup) bool {
+		return b.Verification == cluster.VerifiedReadBack && len(b.Warnings) == 1 && b.Warnings[0].Path == "/orders"
 	})
 	t.Log("\n" + c.Any().Jaco("status", "backups", "shop"))
 
