@@ -198,7 +198,7 @@ func TestVerificationChecksSpace(t *testing.T) {
 	withBackupDetails(t, keepOne(nil), func(w *world) {
 		w.advance(time.Hour)
 		w.archive.write("jaco_shop_data", "4 orders")
-		w.archive.set(func() { w.archive.diskUsed, w.archive.restore = fakeDiskSize-fakeDiskSize/50-5, 0 })
+		w.archive.set(func() { w.archive.diskUsed, w.archive.restore = fakeDiskSize-5<<30-5, 0 })
 		w.advance(3 * time.Hour)
 		w.expectStored("3 orders:read-back", "4 orders:")
 		b := w.backup()
@@ -233,6 +233,39 @@ func TestLoadStopsWhenDiskRunsLow(t *testing.T) {
 		}
 		w.expectNoScratch()
 	})
+}
+
+// TestVerificationYieldsMemory makes memory run low at each stage. The backup must not count as bad.
+func TestVerificationYieldsMemory(t *testing.T) {
+	const low = fakeMemorySize - 300<<20
+	for name, c := range map[string]struct {
+		usedBefore, usedByLoad int64
+		wantLoad               bool
+	}{
+		"before the start": {usedBefore: fakeMemorySize - 450<<20},
+		"during the load":  {usedByLoad: low, wantLoad: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBackupDetails(t, keepOne(commands), func(w *world) {
+				hasLoaded := false
+				w.archive.set(func() {
+					w.archive.memoryUsed = c.usedBefore
+					w.archive.onLoad = func(ctx context.Context, _ string) error {
+						hasLoaded = true
+						w.archive.set(func() { w.archive.memoryUsed = c.usedByLoad })
+						wait.Sleep(ctx, time.Second)
+						return ctx.Err()
+					}
+				})
+				w.advance(time.Hour)
+				w.expectStored("3 orders:")
+				if b := w.backup(); hasLoaded != c.wantLoad || !strings.Contains(fmt.Sprint(b.Warnings), "not enough free memory") {
+					t.Errorf("loaded: %t, record: %+v", hasLoaded, b)
+				}
+				w.expectNoScratch()
+			})
+		})
+	}
 }
 
 // TestFullDiskDoesNotFailBackup fills the disk between two checks, so that the load itself fails.
@@ -415,5 +448,28 @@ func TestRecordOfAnotherVolumeIsIgnored(t *testing.T) {
 		w.start()
 		w.advance(time.Minute)
 		w.expectStored("3 orders:read-back")
+	})
+}
+
+func TestVerificationIsKilledFirst(t *testing.T) {
+	failing := keepOne(func(b *desired.VolumeBackup) { commands(b); b.Check = []string{"fail"} })
+	withBackups(t, failing, func(w *world) {
+		w.kill()
+		w.configure = func(d *Deps) { d.RecentOOMKill = func(time.Time) bool { return true } }
+		w.start()
+		var score int64
+		w.archive.set(func() {
+			w.archive.onLoad = func(_ context.Context, id string) error {
+				w.engine.mu.Lock()
+				defer w.engine.mu.Unlock()
+				score = w.engine.containers[id].oomScore
+				return nil
+			}
+		})
+		w.advance(time.Hour + 5*time.Minute)
+		w.expectStored("3 orders:")
+		if b := w.backup(); score != 1000 || !strings.Contains(fmt.Sprint(b.Warnings), "ran out of memory") {
+			t.Errorf("oom_score_adj %d, record: %+v", score, b)
+		}
 	})
 }

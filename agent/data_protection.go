@@ -21,7 +21,8 @@ func newDataKeeper(a *Agent) *protection.Keeper {
 	return protection.New(protection.Deps{
 		Storage: a.DataDeps, Engine: a.Engine, State: dataState{a.State}, Views: a.Views, Reporter: a.Reporter,
 		Containers: dataContainers{a}, VerifyTag: a.VerifyTag, Ready: a.Ready, Log: a.Log,
-		SaveOutput: func(r *backup.Run, failure error) { saveBackupOutput(a.SavedLogs, a.Log, r, failure) },
+		RecentOOMKill: a.RecentOOMKill,
+		SaveOutput:    func(r *backup.Run, failure error) { saveBackupOutput(a.SavedLogs, a.Log, r, failure) },
 	}, protection.Config{
 		Node: a.cfg.Node, Cluster: a.cfg.Cluster, CallTimeout: a.cfg.CallTimeout, BackoffMin: a.cfg.BackoffMin, BackoffMax: a.cfg.BackoffMax,
 	})
@@ -86,6 +87,9 @@ func temporarySpec(cfg Config, r *protection.TemporaryContainer, a *action, img 
 	c := &spec.Container
 	c.Ports, c.Networks, c.PostStart, c.PreStop, c.DNS = nil, nil, nil, nil, nil
 	c.Isolation.Network, c.Isolation.HostPID, c.Isolation.HostIPC, c.Isolation.HostUTS = desired.NoNetwork, false, false, false
+	if r.Yields {
+		c.Resources = previewResources(c.Resources)
+	}
 	c.Sysctls = maps.Clone(c.Sysctls)
 	maps.DeleteFunc(c.Sysctls, func(name, _ string) bool { return strings.HasPrefix(name, "net.") })
 	c.Mounts = slices.Clone(c.Mounts)

@@ -58,7 +58,8 @@ type fakeEngine struct {
 
 type fakeContainer struct {
 	engine.Container
-	image string
+	image    string
+	oomScore int64
 }
 
 type fakeStream struct {
@@ -314,7 +315,7 @@ func (f *fakeEngine) createLocked(spec engine.ContainerSpec) (string, error) {
 		f.created = map[string]engine.ContainerSpec{}
 	}
 	f.created[spec.Name] = spec
-	c := &fakeContainer{image: spec.Container.Image, Container: engine.Container{
+	c := &fakeContainer{image: spec.Container.Image, oomScore: spec.Container.Resources.OOMScoreAdj, Container: engine.Container{
 		ID:        fmt.Sprintf("%s-c", spec.Labels[engine.LabelReplica]),
 		Name:      spec.Name,
 		Hostname:  cmp.Or(spec.Container.Hostname, "id-of-"+spec.Labels[engine.LabelReplica]),

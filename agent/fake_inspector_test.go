@@ -10,9 +10,13 @@ import (
 // fakeDiskSize is the size of the fake engine's disk.
 const fakeDiskSize = 100 << 30
 
+// fakeMemorySize is the memory of the fake engine's machine.
+const fakeMemorySize = 4 << 30
+
 // fakeInspection holds the answers of the fake Inspector. fakeArchive.mu guards it.
 type fakeInspection struct {
 	diskUsed   int64
+	memoryUsed int64
 	scans      map[string]engine.FileScan // by volume; the default has only the size of its text
 	layerSize  int64
 	layerPaths []string
@@ -37,6 +41,10 @@ func (d fakeData) inspection() (i fakeInspection) {
 
 func (d fakeData) DiskSpace(string) (free, total int64, err error) {
 	return fakeDiskSize - d.inspection().diskUsed, fakeDiskSize, nil
+}
+
+func (d fakeData) Memory() (available, total int64, err error) {
+	return fakeMemorySize - d.inspection().memoryUsed, fakeMemorySize, nil
 }
 
 func (d fakeData) ScanFiles(_ context.Context, directory string, _ time.Time) (engine.FileScan, error) {

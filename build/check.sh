@@ -17,7 +17,7 @@ if ! sha256sum --check --quiet build/proto.sha256; then
 	exit 1
 fi
 
-scripts=$(git ls-files 'build/*.sh')
+scripts=$(git ls-files 'build/*.sh' 'agent/backup/*.sh')
 for script in $scripts; do
 	bash -n "$script"
 done

@@ -5,7 +5,7 @@
 #   build/deps.sh test      for "make test" and .ci/run; with micromamba, it also installs oauth2-proxy,
 #                           Docker Compose, Traefik, sops, Gitea and act from conda-forge
 #   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, Patroni, Django,
-#                           debootstrap, systemd-nspawn and QEMU
+#                           PostGIS, MySQL, debootstrap, systemd-nspawn and QEMU
 #   build/deps.sh bench     for "make bench"; adds restic and Nomad to "test"
 #
 # No installed service is started, now or at the next boot. The demo and the suites start their own
@@ -144,6 +144,20 @@ install_tools() {
     say "cannot install them; see above"
 }
 
+need_databases() {
+  need sqlite3 sqlite3
+  compgen -G '/usr/share/postgresql/*/extension/postgis.control' >/dev/null || missing+=(postgresql-postgis)
+}
+
+# Installs MySQL and the newest PostgreSQL from conda-forge, for the tests of the built-in dumps. They have their own
+# prefix, because Debian's servers have programs of the same names.
+install_databases() {
+  local prefix=/usr/local/lib/jaco-databases
+  if [ -x "$prefix/bin/mysqld" ] || ! command -v micromamba >/dev/null || [ "$(id -u)" -ne 0 ]; then return; fi
+  micromamba create -y -q -p "$prefix" --override-channels -c conda-forge mysql-server mysql-client postgresql ||
+    say "cannot install MySQL and PostgreSQL from conda-forge; see above"
+}
+
 need_django() {
   [ -d /usr/lib/python3/dist-packages/django ] || missing+=(python3-django)
 }
@@ -249,7 +263,9 @@ case ${1:-} in
     need_django
     need_prometheus
     need_machines
+    need_databases
     install_tools
+    install_databases
     ;;
   bench)
     need_test

@@ -11,12 +11,36 @@ type DumpLoader struct {
 	Command []string
 }
 
-// DumpLoader returns the volume's command for loading a dump, or nil.
+// DumpLoader returns the user's command for loading a dump into the volume, or nil.
 func (v *Volume) DumpLoader() *DumpLoader {
 	if v.Backup != nil && v.Backup.Restore != nil {
 		return &DumpLoader{Service: v.Backup.Service, Command: v.Backup.Restore}
 	}
 	return v.InheritedLoader
+}
+
+// DumpService returns the service whose container loads a dump into a volume of d, or "" if several services could.
+func (d *Deployment) DumpService(v *Volume) string {
+	if loader := v.DumpLoader(); loader != nil {
+		return loader.Service
+	}
+	if v.Backup != nil && v.Backup.Service != "" {
+		return v.Backup.Service
+	}
+	if _, server := d.DatabaseIn(v); server != "" {
+		return server
+	}
+	writes := func(m Mount) bool { return v.IsMountedBy(m) && !m.ReadOnly }
+	var writers []string
+	for i := range d.Services {
+		if s := &d.Services[i]; !s.Job && slices.ContainsFunc(s.Container.Mounts, writes) {
+			writers = append(writers, s.Name)
+		}
+	}
+	if len(writers) != 1 {
+		return ""
+	}
+	return writers[0]
 }
 
 // backupPlace is where a compose file has x-jaco-backup: on a volume, or on a service's mount of a target.

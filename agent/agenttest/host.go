@@ -32,6 +32,9 @@ func (Host) OpenDirectory(context.Context, engine.HostDirectory) (string, func()
 // DiskSpace implements engine.Inspector.
 func (Host) DiskSpace(string) (free, total int64, err error) { return diskSize, diskSize, nil }
 
+// Memory implements engine.Inspector.
+func (Host) Memory() (available, total int64, err error) { return 0, 0, errors.ErrUnsupported }
+
 // ScanFiles implements engine.Inspector.
 func (Host) ScanFiles(context.Context, string, time.Time) (engine.FileScan, error) {
 	return engine.FileScan{}, nil

@@ -13,34 +13,57 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
-// ExitBrokenPipe is the exit status of a command that was killed by SIGPIPE.
-const ExitBrokenPipe = 128 + 13
+// exitBrokenPipe is the exit status of a command that was killed by SIGPIPE.
+const exitBrokenPipe = 128 + 13
 
 // shellCommandFlag matches -c and its combinations, such as -ec.
 var shellCommandFlag = regexp.MustCompile(`^-[a-z]*c$`)
 
-// WithPipefail rewrites a shell command so that it fails when any stage of a pipeline fails.
+// scriptIndex is the index of the script in a shell command.
+const scriptIndex = 2
+
+func isShellCommand(command []string) bool {
+	return len(command) > scriptIndex && slices.Contains([]string{"sh", "ash", "dash", "bash"}, path.Base(command[0])) &&
+		shellCommandFlag.MatchString(command[1])
+}
+
+// commandText abbreviates a command for a message.
+func commandText(command []string) string {
+	return display.Cut(engine.Sanitize(strings.Join(command, " ")), 80)
+}
+
+// withErrexit makes a shell command stop at its first failed command. Other commands are returned unchanged.
+func withErrexit(command []string) []string {
+	if !isShellCommand(command) {
+		return command
+	}
+	command = slices.Clone(command)
+	command[1] = "-e" + command[1][1:]
+	return command
+}
+
+// withPipefail rewrites a shell command so that it fails when any stage of a pipeline fails.
 // Otherwise "pg_dump | gzip" would hide the failure of pg_dump. Other commands are returned
 // unchanged.
 //
 // Many versions of dash have no pipefail option. In such a shell, simple pipelines are rewritten to
 // collect their exit statuses. More complex scripts run in bash if the image contains bash.
-func WithPipefail(command []string) []string {
-	const script = 2
-	if len(command) <= script || !slices.Contains([]string{"sh", "ash", "dash", "bash"}, path.Base(command[0])) ||
-		!shellCommandFlag.MatchString(command[1]) || !strings.Contains(command[script], "|") {
+func withPipefail(command []string) []string {
+	if !isShellCommand(command) || !strings.Contains(command[scriptIndex], "|") {
 		return command
 	}
-	text := status.ShellQuote(command[script])
+	text := status.ShellQuote(command[scriptIndex])
 	fallback := `if command -v bash >/dev/null; then exec bash --posix -O xpg_echo -o pipefail ` + command[1] + " " + text + ` "$0" "$@"; fi; eval ` + text
-	if rewritten, ok := rewritePipelines(command[script]); ok {
+	if rewritten, ok := rewritePipelines(command[scriptIndex]); ok {
 		fallback = "eval " + status.ShellQuote(rewritten)
 	}
 	command = slices.Clone(command)
-	command[script] = "if (set -o pipefail) 2>/dev/null; then set -o pipefail; eval " + text + "; else " + fallback + "; fi"
+	command[scriptIndex] = "if (set -o pipefail) 2>/dev/null; then set -o pipefail; eval " + text + "; else " + fallback + "; fi"
 	return command
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // TestPipefail runs scripts in every installed shell, and in their rewritten form for a shell
@@ -50,7 +52,7 @@ func TestPipefail(t *testing.T) {
 		commands := map[string][]string{}
 		for _, shell := range []string{"sh", "dash", "bash", "ash"} {
 			if _, err := exec.LookPath(shell); err == nil {
-				commands[shell] = WithPipefail([]string{shell, "-c", test.script})
+				commands[shell] = withPipefail([]string{shell, "-c", test.script})
 			}
 		}
 		rewritten, ok := rewritePipelines(test.script)
@@ -65,11 +67,11 @@ func TestPipefail(t *testing.T) {
 			}
 		}
 	}
-	if out, _ := run(WithPipefail([]string{"/bin/sh", "-ec", `echo "$1" | cat`, "sh", "argument"})); out != "argument\n" {
+	if out, _ := run(withPipefail([]string{"/bin/sh", "-ec", `echo "$1" | cat`, "sh", "argument"})); out != "argument\n" {
 		t.Errorf("positional argument: %q", out)
 	}
 	for _, command := range [][]string{{"psql", "-c", "select 'a' || 'b'"}, {"/bin/sh", "-c", "pg_dump"}, {"sh"}} {
-		if got := WithPipefail(command); !slices.Equal(got, command) {
+		if got := withPipefail(command); !slices.Equal(got, command) {
 			t.Errorf("%q became %q", command, got)
 		}
 	}
@@ -91,6 +93,37 @@ func TestIsEmptyDump(t *testing.T) {
 			if data, err := hex.DecodeString(stream); err != nil || IsEmptyDump(string(data)) != (i == 0) {
 				t.Errorf("%s, %d bytes of input: wrong result, error %v", name, i, err)
 			}
+		}
+	}
+}
+
+func TestOwnDumpStopsAtFirstFailure(t *testing.T) {
+	for script, want := range map[string]string{
+		"cat /no/orders\necho users\n":                              "",
+		"cat /no/orders | cat\necho users | cat":                    "",
+		"echo orders; for i in 1; do false | cat; done; echo users": "orders\n",
+	} {
+		args := DumpCommand(&desired.VolumeBackup{Dump: []string{"/bin/sh", "-c", script}}).Args
+		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).Output(); err == nil || string(out) != want {
+			t.Errorf("%q: output %q, error %v", script, out, err)
+		}
+	}
+}
+
+func TestLoadCommandFollowsTheDump(t *testing.T) {
+	const postgres, mariadb = "loading the dump into PostgreSQL", "loading the dump into MariaDB"
+	own := &desired.DumpLoader{Command: []string{"own"}}
+	for _, c := range []struct{ head, withOwn, without string }{
+		{"-- JACO dump of PostgreSQL\n-- main", postgres, postgres},
+		{"-- JACO dump of MariaDB\n-- main", mariadb, mariadb},
+		{"PGDMP\x01", "own", postgres},
+		{"/*M!999999\\- enable the sandbox mode */ \n-- MariaDB dump 10.19", "own", mariadb},
+		{"\x1f\x8b", "own", ""},
+	} {
+		withOwn, _ := LoadCommand([]byte(c.head), own)
+		without, found := LoadCommand([]byte(c.head), nil)
+		if withOwn.Name != c.withOwn || without.Name != c.without || found != (c.without != "") {
+			t.Errorf("%q: got %q with a command, and %q without", c.head, withOwn.Name, without.Name)
 		}
 	}
 }

@@ -28,6 +28,17 @@ func (*Engine) DiskSpace(directory string) (free, total int64, err error) {
 	return int64(s.Bavail) * s.Bsize, int64(s.Blocks) * s.Bsize, nil
 }
 
+// Memory implements engine.Inspector.
+func (*Engine) Memory() (available, total int64, err error) {
+	text, err := os.ReadFile("/proc/meminfo")
+	if err != nil {
+		return 0, 0, err
+	}
+	var free int64
+	_, err = fmt.Sscanf(string(text), "MemTotal: %d kB\nMemFree: %d kB\nMemAvailable: %d kB", &total, &free, &available)
+	return available << 10, total << 10, err
+}
+
 // LayerWrites implements engine.Inspector.
 func (e *Engine) LayerWrites(ctx context.Context, id string) (size int64, added []string, err error) {
 	res, err := e.api().ContainerInspect(ctx, id, client.ContainerInspectOptions{Size: true})

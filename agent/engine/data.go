@@ -104,6 +104,8 @@ func (m CopyMark) Discardable() bool { return m.Restoring || m.Unused }
 type Inspector interface {
 	// DiskSpace returns the free and total bytes of the file system that holds a directory.
 	DiskSpace(directory string) (free, total int64, err error)
+	// Memory returns the bytes of memory that the machine can provide without swapping, and its total memory.
+	Memory() (available, total int64, err error)
 	// ScanFiles summarizes the files below a directory. See FileScan.Written for the time.
 	ScanFiles(ctx context.Context, directory string, since time.Time) (FileScan, error)
 	// LayerWrites returns the size of a container's writable layer and the paths added to it.

@@ -34,16 +34,19 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backup.Run, contents bac
 	if err := k.awaitHealthy(ctx, plan.Service, id); err != nil {
 		return backup.Info{}, err
 	}
+	command := backup.DumpCommand(plan)
 	d := &dump{run: func(out io.Writer) error {
 		start := &strings.Builder{}
-		status, stderr, err := k.Data.Pipe(ctx, id, backup.WithPipefail(plan.Dump), nil, io.MultiWriter(out, &head{Builder: start, left: backup.MaxEmptyDump + 1}))
-		if err := commandError(k.Log, k.cfg.Node, plan.Dump, status, stderr, err); err != nil || !backup.IsEmptyDump(start.String()) {
+		out = io.MultiWriter(out, &head{Builder: start, left: backup.MaxEmptyDump + 1})
+		status, stderr, err := k.Data.Pipe(ctx, id, command.Args, nil, out)
+		err = commandError(k.Log, k.cfg.Node, command.Name, status, stderr, err)
+		if err != nil || !backup.IsEmptyDump(start.String()) {
 			return err
 		}
 		if strings.TrimSpace(stderr) != "" {
-			return engine.ErrorWithOutput(k.Log, k.cfg.Node, commandText(plan.Dump)+": the dump is empty", stderr)
+			return engine.ErrorWithOutput(k.Log, k.cfg.Node, command.Name+": the dump is empty", stderr)
 		}
-		return fmt.Errorf("%s: the dump is empty: dump.command must write the dump to its standard output", commandText(plan.Dump))
+		return fmt.Errorf("%s: the dump is empty: dump.command must write the dump to its standard output", command.Name)
 	}}
 	d.PipeReader, d.writer = io.Pipe()
 	defer func() { _ = d.Close() }() // cannot fail

@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -15,7 +16,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
@@ -37,6 +37,8 @@ const (
 	scratchStopTimeout = time.Minute
 	// scratchCheckTimeout limits one healthcheck of a temporary container.
 	scratchCheckTimeout = 5 * time.Second
+	// scratchStartMemory is the memory that a verification needs to start a server.
+	scratchStartMemory = 128 << 20
 	// exitKilled is the exit status of a container that was killed by SIGKILL.
 	exitKilled = 128 + 9
 )
@@ -122,7 +124,12 @@ func (s *scratch) verify(ctx context.Context, r *backup.Run, saved *backup.Info)
 		return fmt.Errorf("create the temporary volume %s: %w", name, err)
 	}
 	to := restoration{name: r.Name, target: r.Target, volume: r.Volume, accepted: r.Accepted, into: name, container: name, checks: true}
-	return s.restore(ctx, &to, saved)
+	err := s.restore(ctx, &to, saved)
+	if errors.As(err, new(badBackupError)) && s.RecentOOMKill(time.Now()) {
+		return fmt.Errorf("a process on node %s ran out of memory, so add memory or raise the service's limit: %s",
+			s.cfg.Node, engine.ErrorReason(err))
+	}
+	return err
 }
 
 // restoration describes one restore of a backup into a volume.
@@ -136,25 +143,15 @@ type restoration struct {
 	checks    bool   // whether to verify the restored data
 }
 
-// serviceName returns the service that loads or checks the data. The volume must have a command for either.
-func (r *restoration) serviceName() string {
-	if loader := r.volume.DumpLoader(); loader != nil {
-		return loader.Service
-	}
-	return r.volume.Backup.Service
-}
-
-// restore fills a volume from a backup. It fails if the data would use the disk space that is
+// restore fills a volume from a backup. It fails instead of using the disk space or memory that is
 // reserved for running services. The caller removes the volume after a failure.
 func (s *scratch) restore(ctx context.Context, r *restoration, saved *backup.Info) error {
 	plan := r.volume.Backup
-	if saved.Stream && r.volume.DumpLoader() == nil {
-		return fmt.Errorf("the backup of %s is a dump, but the volume has no command to load it: see docs/data/restore.md#load-a-dump", r.name)
-	}
-	if err := s.checkSpace(ctx, r.into, saved.Size); err != nil {
+	limits := s.newResourceLimits(ctx, r)
+	if err := limits.checkSpace(saved.Size); err != nil {
 		return err
 	}
-	return s.watchSpace(ctx, r.into, func(ctx context.Context) error {
+	return limits.watch(ctx, func(ctx context.Context) error {
 		checks := r.checks && plan != nil && plan.Check != nil
 		if saved.Stream {
 			return s.restoreDump(ctx, r, saved, checks)
@@ -209,18 +206,19 @@ func (s *scratch) restoreFiles(ctx context.Context, r *restoration, saved *backu
 }
 
 // check runs verify.check in a container.
-func (s *scratch) check(ctx context.Context, command []string, id string) error {
+func (s *scratch) check(ctx context.Context, args []string, id string) error {
+	command := backup.UserCommand(args)
 	answer := &strings.Builder{}
 	if err := s.runOnBackup(ctx, id, command, nil, &head{Builder: answer, left: maxAnswer}); err != nil {
 		return err
 	}
 	if isFalseResult(answer.String()) {
-		return badBackupError{engine.ErrorWithOutput(s.Log, s.cfg.Node, commandText(command)+" printed a false value", answer.String())}
+		return badBackupError{engine.ErrorWithOutput(s.Log, s.cfg.Node, command.Name+" printed a false value", answer.String())}
 	}
 	return nil
 }
 
-// load feeds a dump to verify.restore in a container.
+// load feeds a dump to the command that loads it in a container.
 func (s *scratch) load(ctx context.Context, r *restoration, saved *backup.Info, id string) error {
 	reader, writer := io.Pipe()
 	read := make(chan error, 1)
@@ -229,7 +227,15 @@ func (s *scratch) load(ctx context.Context, r *restoration, saved *backup.Info, 
 		writer.CloseWithError(err)
 		read <- err
 	}()
-	err := s.runOnBackup(ctx, id, r.volume.DumpLoader().Command, reader, nil)
+	dump := bufio.NewReader(reader)
+	start, _ := dump.Peek(backup.DumpHeadSize) // a dump may be shorter, and the goroutine reports a failed download
+	var err error
+	if command, found := backup.LoadCommand(start, r.volume.DumpLoader()); found {
+		err = s.runOnBackup(ctx, id, command, dump, nil)
+	} else {
+		err = fmt.Errorf("the backup of %s is the output of a dump command, but the volume has no command to load it: "+
+			"see docs/data/restore.md#load-a-dump", r.name)
+	}
 	reader.CloseWithError(errReadEnough)
 	if lost := <-read; lost != nil && !errors.Is(lost, errReadEnough) {
 		return lost
@@ -240,15 +246,14 @@ func (s *scratch) load(ctx context.Context, r *restoration, saved *backup.Info, 
 // errReadEnough stops the download of a dump after the command that loads it has exited.
 var errReadEnough = errors.New("the command stopped reading the dump")
 
-// runOnBackup runs verify.restore or verify.check. A non-zero exit status is a badBackupError.
-func (s *scratch) runOnBackup(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) error {
-	strict := backup.WithPipefail(command)
-	status, stderr, err := s.Data.Pipe(ctx, id, strict, in, out)
-	if status == backup.ExitBrokenPipe && !slices.Equal(strict, command) {
-		status = 0 // a later command succeeded without reading all its input, as grep -q does
+// runOnBackup runs a command that loads or checks a backup. A failure of the command is a badBackupError.
+func (s *scratch) runOnBackup(ctx context.Context, id string, c backup.Command, in io.Reader, out io.Writer) error {
+	status, stderr, err := s.Data.Pipe(ctx, id, c.Args, in, out)
+	if err == nil && c.Succeeded(status) {
+		return nil
 	}
-	failure := commandError(s.Log, s.cfg.Node, command, status, stderr, err)
-	if failure != nil && err == nil {
+	failure := commandError(s.Log, s.cfg.Node, c.Name, status, stderr, err)
+	if err == nil && !c.LackedLogin(status) {
 		return badBackupError{failure}
 	}
 	return failure
@@ -259,13 +264,18 @@ func (s *scratch) runOnBackup(ctx context.Context, id string, command []string, 
 // must then stop cleanly, because the loaded data could otherwise be incomplete.
 func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump bool,
 	use func(id string, mounts []desired.Mount) error) error {
-	service := r.accepted.Desired.Service(r.serviceName())
+	service := r.accepted.Desired.Service(r.accepted.Desired.DumpService(r.volume))
 	if service == nil {
-		return fmt.Errorf("x-jaco-backup names service %s, which does not exist", r.serviceName())
+		return fmt.Errorf("the backup of %s is a dump, but no single service writes to the volume: "+
+			"see docs/data/restore.md#load-a-dump", r.name)
+	}
+	if err := s.newResourceLimits(ctx, r).checkMemory(scratchStartMemory); err != nil {
+		return err
 	}
 	defer s.use(r.container)()
 	spec, removeFiles, err := s.Containers.PrepareTemporary(ctx, &TemporaryContainer{
 		Name: r.container, Deployment: r.name.Deployment, Accepted: r.accepted, Service: service, Volume: r.volume, Into: r.into,
+		Yields: r.checks,
 	})
 	defer removeFiles()
 	if err != nil {
@@ -427,17 +437,13 @@ func isFalseResult(answer string) bool {
 	return len(values) > 0 && slices.Contains([]string{"f", "false", "no", "0"}, values[len(values)-1])
 }
 
-func commandText(command []string) string {
-	return display.Cut(engine.Sanitize(strings.Join(command, " ")), 80)
-}
-
 // commandError describes the failure of a command, or returns nil if it succeeded.
-func commandError(log *slog.Logger, node string, command []string, status int, stderr string, err error) error {
+func commandError(log *slog.Logger, node, command string, status int, stderr string, err error) error {
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s: %w", commandText(command), err)
+		return fmt.Errorf("%s: %w", command, err)
 	case status != 0:
-		return engine.ErrorWithOutput(log, node, fmt.Sprintf("%s: exit status %d", commandText(command), status), stderr)
+		return engine.ErrorWithOutput(log, node, fmt.Sprintf("%s: exit status %d", command, status), stderr)
 	}
 	return nil
 }

@@ -107,6 +107,8 @@ type TemporaryContainer struct {
 	Service    *desired.Service
 	Volume     *desired.Volume // the volume or host path whose backup is restored
 	Into       string          // the Docker volume that is mounted in its place
+	// Yields gives the container the lowest priority for memory and CPU time.
+	Yields bool
 }
 
 // Deps holds a Keeper's dependencies. Every field is required, which agent.New checks.
@@ -122,6 +124,8 @@ type Deps struct {
 	// SaveOutput receives the error of each backup and verification, which may be nil, and saves the
 	// output in an engine.OutputError.
 	SaveOutput func(r *backup.Run, failure error)
+	// RecentOOMKill reports whether the kernel has just killed a process for lack of memory.
+	RecentOOMKill func(now time.Time) bool
 	// Ready is closed once this node's copy of the cluster state is up to date.
 	Ready <-chan struct{}
 	Log   *slog.Logger

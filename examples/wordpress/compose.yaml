@@ -1,5 +1,5 @@
-# WordPress with MariaDB. Both volumes are backed up every night, and each backup is verified by
-# restoring it. ../README.md lists the secrets and the backup target that you must add.
+# WordPress with MariaDB. ../README.md lists the secrets that you must add. If the cluster has a
+# backup target, JACO backs up the site's files and a dump of the database.
 services:
   wordpress:
     # Keep the tag current, because it supplies PHP and Apache. The site's own files are in the volume, so update
@@ -39,24 +39,7 @@ services:
 
 volumes:
   site:
-    x-jaco-backup:
-      schedule: "15 3 * * *"
-      pause: true # WordPress replaces its own files when it updates a plugin
   db:
-    x-jaco-backup:
-      schedule: "15 3 * * *"
-      dump:
-        command: >-
-          MYSQL_PWD=$${MARIADB_PASSWORD:-$${MYSQL_PASSWORD:-$$(cat $${MARIADB_PASSWORD_FILE:-$$MYSQL_PASSWORD_FILE})}}
-          mariadb-dump --single-transaction --no-tablespaces --routines --events
-          -u $${MARIADB_USER:-$$MYSQL_USER} $${MARIADB_DATABASE:-$$MYSQL_DATABASE}
-      verify:
-        restore: >-
-          sed -E '/^(.[*]!|CREATE)/s/DEFINER=[^ *]+//' |
-          MYSQL_PWD=$${MARIADB_PASSWORD:-$${MYSQL_PASSWORD:-$$(cat $${MARIADB_PASSWORD_FILE:-$$MYSQL_PASSWORD_FILE})}}
-          mariadb -u $${MARIADB_USER:-$$MYSQL_USER} $${MARIADB_DATABASE:-$$MYSQL_DATABASE}
-        # The check fails until you have installed WordPress.
-        check: MYSQL_PWD=$$(cat /run/secrets/db_password) mariadb -N -u wordpress -e 'select count(*) from wp_users' wordpress
 
 secrets:
   db_password: {file: db_password.sops.txt}

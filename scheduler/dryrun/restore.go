@@ -64,7 +64,7 @@ func (p *planner) restores(view *verified.View) {
 				p.plan.Warnf(status.CodeRestoring, "volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).String())
 			default:
 				p.plan.Warn(status.CodeRestoring, p.describeRestore(view, name, v))
-				if why := restoreObstacle(view, name, v); why != "" {
+				if why := restoreObstacle(view, d, v); why != "" {
 					p.plan.Warnf(status.CodeDataRisk, "the services of volume %s/%s would stop for a restore that fails: %s", p.displayName(name), v.Name, why)
 				}
 			}
@@ -74,16 +74,19 @@ func (p *planner) restores(view *verified.View) {
 
 // restoreObstacle returns the setting that a volume lacks for its restore, or "". It assumes that the backup was made
 // with the source volume's current settings.
-func restoreObstacle(view *verified.View, deployment string, v *desired.Volume) string {
-	name := verified.RestoreSource(deployment, v)
+func restoreObstacle(view *verified.View, d *desired.Deployment, v *desired.Volume) string {
+	name := verified.RestoreSource(d.Name, v)
 	source := view.DeclaredVolume(name)
 	isDump := source != nil && source.Backup != nil && source.Backup.IsDump()
 	hasSeveralTargets := view.Cluster.Backup != nil && len(view.Cluster.Backup.Targets) > 1
 	switch {
 	case hasSeveralTargets && v.RestoreTarget() == "":
 		return "the cluster has several backup targets; add `from: TARGET` to x-jaco-restore"
-	case isDump && v.DumpLoader() == nil:
+	case isDump && source.Backup.Dump != nil && v.DumpLoader() == nil:
 		return name.String() + " is backed up as a dump, and this volume has no command to load it; see docs/data/restore.md#load-a-dump"
+	case isDump && d.DumpService(v) == "":
+		return name.String() + " is backed up as a dump, and several services could load it; " +
+			"see docs/data/restore.md#load-a-dump"
 	}
 	return ""
 }

@@ -17,6 +17,7 @@ func TestPlanWarnsOfARestoreThatLacksASetting(t *testing.T) {
 		{dump, restore + ", " + dump, ""},
 		{"", "x-jaco-restore: {backup: latest, volume: shop/data}", "add `from: TARGET`"},
 		{"", restore, ""},
+		{"x-jaco-backup: {to: main, database: postgres}", restore, ""},
 	} {
 		cluster := newRealCluster(t, database(1, c.source))
 		settings := cluster.view.Cluster.Backup

@@ -3,24 +3,19 @@ package show
 import (
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // printBackupAdvice prints how to protect the data that has no backups.
 func printBackupAdvice(out io.Writer, c *status.Cluster, unprotected []status.Unprotected) {
 	var files, folders []string
-	databases := map[desired.Database][]string{}
 	for _, u := range unprotected {
 		switch label := terminal.Sanitize(c.DisplayName(u.Deployment) + u.Label()); {
 		case u.File:
 			files = append(files, label)
-		case u.Database.BackupRecipe() != "":
-			databases[u.Database] = append(databases[u.Database], label)
 		default:
 			folders = append(folders, label)
 		}
@@ -31,15 +26,5 @@ func printBackupAdvice(out io.Writer, c *status.Cluster, unprotected []status.Un
 	if len(files) > 0 {
 		terminal.Println(out, "A single file cannot be backed up. Move "+cluster.ListNames(files)+
 			" into the repository, or into a folder (docs/data/host-paths.md#mounted-files).", "  ")
-	}
-	for _, database := range []desired.Database{desired.PostgreSQL, desired.MariaDB} {
-		if len(databases[database]) == 0 {
-			continue
-		}
-		terminal.Println(out, fmt.Sprintf("To back up %s, add these lines to %s (docs/data/backups.md):",
-			database, cluster.ListNames(databases[database])), "  ")
-		for line := range strings.Lines(database.BackupRecipe()) {
-			fmt.Fprint(out, "    "+line)
-		}
 	}
 }
