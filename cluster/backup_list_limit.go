@@ -65,11 +65,13 @@ func firstGoodOf[K comparable](groupOf func(*BackupEntry) K) func(*BackupEntry) 
 // restores the volume can then find that backup, because it lists the repository. The parameter self is this
 // cluster's id.
 func MayOmit(entries []BackupEntry, r *desired.VolumeRestore, self string) bool {
-	from, limit := sourceCluster(entries, r, self), MaxKeptBackups
+	from := sourceCluster(entries, r, self)
+	limit := MaxKeptBackups
 	if from != "" {
 		limit = maxForeignBackups
 	}
-	limited := slices.DeleteFunc(slices.Clone(entries), func(e BackupEntry) bool { return (e.Cluster == "") != (from == "") })
+	hasOtherLimit := func(e BackupEntry) bool { return (e.Cluster == "") != (from == "") }
+	limited := slices.DeleteFunc(slices.Clone(entries), hasOtherLimit)
 	if r.At.IsZero() || len(limited) < limit || startedAt(entries, from, r.Started) >= 0 {
 		return false
 	}

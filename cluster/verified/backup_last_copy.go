@@ -2,7 +2,6 @@ package verified
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -13,7 +12,9 @@ import (
 // withoutOtherCopies returns the backups of the data that a lost volume's services used last. Another copy may have
 // later backups: the copy of a restore that was undone, or a replaced copy on a node that was cut off. It omits nothing
 // if no good backup would remain.
-func (w *Witness) withoutOtherCopies(entries []cluster.BackupEntry, deployment string, v *desired.Volume) []cluster.BackupEntry {
+func (w *Witness) withoutOtherCopies(
+	entries []cluster.BackupEntry, deployment string, v *desired.Volume,
+) []cluster.BackupEntry {
 	last := w.lastCopy(v.EngineName(deployment))
 	// A recovery may have lost the records of later copies.
 	if last != nil && (!w.Cluster.Recovered || w.Cluster.Created(last)) {
@@ -55,13 +56,15 @@ func (w *Witness) lastCopy(engine string) (last *cluster.Volume) {
 	return last
 }
 
-// ofSelectedVolume returns only the backups of the Docker volume that a revision has selected explicitly, if that volume
-// has a good backup. It is for a volume whose records are lost or out of date.
+// ofSelectedVolume returns only the backups of the Docker volume that a revision has selected explicitly, if that
+// volume has a good backup. It is for a volume whose records are lost or out of date.
 func (w *Witness) ofSelectedVolume(
 	entries []cluster.BackupEntry, deployment string, v *desired.Volume, last *cluster.Volume,
 ) []cluster.BackupEntry {
-	engine, selectedAt := v.EngineName(deployment), w.View.Deployments[deployment].RequestedAt
-	isSelected := v.Restore != nil || engine != desired.BaseVolume(engine) || slices.Contains(w.View.PastChoices.Originals, engine)
+	engine := v.EngineName(deployment)
+	selectedAt := w.View.Deployments[deployment].RequestedAt
+	isRestored := engine != desired.BaseVolume(engine)
+	isSelected := v.Restore != nil || isRestored || slices.Contains(w.View.PastChoices.Originals, engine)
 	isRecorded := last != nil && last.DockerName == engine
 	own := filterBackups(entries, func(e *cluster.BackupEntry) bool {
 		return e.DockerName == engine || isRecorded && e.RelationTo(last) == cluster.RelationAncestor
@@ -100,7 +103,7 @@ func otherCopyNote(all, own []cluster.BackupEntry, chosen cluster.BackupEntry, e
 		if e.Verification.Doubtful() || !isSkipped && !isSelected {
 			continue
 		}
-		note := fmt.Sprintf("this skips the backup of %s UTC, which has the writes to another copy", e.At.UTC().Format(time.DateTime))
+		note := "this skips the backup of " + e.At.UTC().Format(time.DateTime) + " UTC, which has the writes to another copy"
 		if e.DockerName != chosen.DockerName {
 			note += ", " + e.DockerName
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
 )
 
 // volumeHistory plays the events of the volume shop/data with the real scheduler.
@@ -101,12 +102,14 @@ func (h *volumeHistory) reportRestore(at time.Time) {
 
 func (h *volumeHistory) failOver() {
 	h.t.Helper()
-	lost, world := h.live(), h.world
+	lost := h.live()
+	world := h.world
 	lost.Fenced = true
 	h.setVolume(lost)
 	h.lostNode = lost.Node
 	setState := func(state cluster.NodeState) {
-		node := &world.fixed.Nodes[slices.IndexFunc(world.fixed.Nodes, func(n cluster.Node) bool { return n.Name == lost.Node })]
+		i := slices.IndexFunc(world.fixed.Nodes, func(n cluster.Node) bool { return n.Name == lost.Node })
+		node := &world.fixed.Nodes[i]
 		node.State = state
 		node.Since = world.now
 		world.store(cluster.Records{Nodes: []cluster.Node{*node}})
@@ -191,7 +194,8 @@ func TestBackupsOfTheLiveData(t *testing.T) {
 
 // checkChoices checks that each caller selects the newest backup of the live data, or names it in a doubt.
 func (h *volumeHistory) checkChoices(want time.Time, shown *status.Backup) {
-	t, live := h.t, h.live()
+	t := h.t
+	live := h.live()
 	if i := verified.ChooseFailover(h.backups, &live, live.CreatedAt, h.world.now); i < 0 || !h.backups[i].At.Equal(want) {
 		t.Errorf("a failover selects backup %d of %+v, want %s", i, h.backups, want)
 	}
@@ -244,14 +248,17 @@ func TestFailoverAgeSurvivesMove(t *testing.T) {
 // TestPreviousFormatStoresNoAncestry plays a rolling upgrade, in which nodes of the previous release read the log.
 func TestPreviousFormatStoresNoAncestry(t *testing.T) {
 	h := newVolumeHistory(t)
-	h.world.fixed.OmitsAncestry = true
+	previous := clustertest.InitializedAt(t, cluster.FormatRelease8).State.Read()
+	h.world.fixed.OmitsAncestry = scheduler.InputOf(previous, h.view, h.world.now).OmitsAncestry
 	for event := range strings.FieldsSeq("backup backup backup restore2 move backup unmove restore1") {
 		h.play(event)
 	}
-	if format := cluster.FormatOf(&cluster.ApplyPlan{Volumes: h.world.state.Volumes()}); format > cluster.FormatOldest {
+	if format := cluster.FormatOf(&cluster.ApplyPlan{Volumes: h.world.state.Volumes()}); format > previous.Format() {
 		t.Errorf("the records need format %d", format)
 	}
-	first, second, live := h.backupNumber('1'), h.backupNumber('2'), h.live()
+	first := h.backupNumber('1')
+	second := h.backupNumber('2')
+	live := h.live()
 	if first.RelationTo(&live) != cluster.RelationAncestor || second.RelationTo(&live) != cluster.RelationOther {
 		t.Errorf("the restored copy has the forks %+v", live.Forks())
 	}
@@ -269,7 +276,8 @@ func TestPlanRestoresUnlistedBackup(t *testing.T) {
 	}
 	var record cluster.Backup
 	record.SetEntries(h.backups, h.world.now)
-	unlisted := slices.DeleteFunc(h.backups, func(e cluster.BackupEntry) bool { return slices.Contains(record.Entries, e) })
+	isListed := func(e cluster.BackupEntry) bool { return slices.Contains(record.Entries, e) }
+	unlisted := slices.DeleteFunc(h.backups, isListed)
 	h.backups = record.Entries
 	line := desired.VolumeRestore{At: unlisted[0].At}
 	plan := h.push(database(1, "x-jaco-restore: "+line.Setting()))

@@ -105,7 +105,8 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 	record, chosen, err := p.chooseBackup(view, deployment, v)
 	if errors.Is(err, errNotListed) {
 		return fmt.Sprintf("volume %s will be restored into the new volume %s from %s; that backup was not checked, "+
-			"because %v; the restore fails unless the backup target has it", name, v.Engine, verified.DescribeSelection(v.Restore), err)
+			"because %v; the restore fails unless the backup target has it",
+			name, v.Engine, verified.DescribeSelection(v.Restore), err)
 	}
 	if err != nil {
 		return fmt.Sprintf("volume %s will be restored, but the cluster has no record of a matching backup (%v); "+
@@ -148,7 +149,9 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 }
 
 // doubts returns the doubts that the restore command prints for a backup. The plan has no reports of missing URLs.
-func (p *planner) doubts(deployment string, v *desired.Volume, record *cluster.Backup, chosen *cluster.BackupEntry) []status.Doubt {
+func (p *planner) doubts(
+	deployment string, v *desired.Volume, record *cluster.Backup, chosen *cluster.BackupEntry,
+) []status.Doubt {
 	var live *cluster.Volume
 	if running, _ := p.inForce(deployment); running != nil && running.Volume(v.Name) != nil && v.Restore.Volume == "" {
 		live = cluster.LiveCopy(p.State.Volumes, running.EngineVolume(v.Name))

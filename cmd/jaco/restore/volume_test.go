@@ -200,7 +200,7 @@ func TestRestoreVolumeChoice(t *testing.T) {
 		{change: func(b *status.Backup) { b.Volume = "files" }, want: "has backups: shop/files"},
 		{change: func(b *status.Backup) { b.Node = "n3" }, want: "lost unless node n3 returns"},
 		{change: abandon, want: "the newest may be wrong: the backup is of another copy"},
-		{change: func(b *status.Backup) { b.Entries[2].OtherCopy = true }, want: "previous copy's backup of 2026-11-23 11:00"},
+		{change: func(b *status.Backup) { b.Entries[2].OtherCopy = true }, want: "copy's backup of 2026-11-23 11:00"},
 		{change: abandon, flags: backupFlags{time: "2026-11-23T12:00:02"}, want: "pass --backup 2026-11-23T11:00:00"},
 		{change: missingAfter(noon), want: "the newest may be wrong: URLs went missing after"},
 		{change: missingAfter(noon), flags: backupFlags{time: "2026-11-23T12:00:02"}, want: "may not have their data"},

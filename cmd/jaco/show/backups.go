@@ -169,7 +169,8 @@ func printRestoreCommand(out io.Writer, c *status.Cluster, b *status.Backup) {
 		command += " --backup TIME"
 	case b.Lost != nil: // the advised backup may be from another cluster or volume
 	case doubt != nil:
-		intro = "The newest backup of " + label + " may be wrong: " + doubt.Text + ". To restore " + doubt.InsteadName + ", run:"
+		intro = fmt.Sprintf("The newest backup of %s may be wrong: %s. To restore %s, run:",
+			label, doubt.Text, doubt.InsteadName)
 		command = cli.RestoreCommand(label, doubt.Instead)
 	default:
 		command = cli.RestoreCommand(label, choice.At)
