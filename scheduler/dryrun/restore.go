@@ -128,7 +128,11 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 	}); i >= 0 {
 		text += "; a newer verified backup is from " + record.Listed()[i].At.UTC().Format(time.RFC3339)
 	}
-	for _, doubt := range p.doubts(deployment, v, &record, &chosen) {
+	var live *cluster.Volume
+	if running, _ := p.inForce(deployment); running != nil && running.Volume(v.Name) != nil && v.Restore.Volume == "" {
+		live = cluster.LiveCopy(p.State.Volumes, running.EngineVolume(v.Name))
+	}
+	for _, doubt := range restoreDoubts(&record, &chosen, live, v.Restore.At.IsZero()) {
 		text += "; " + doubt.Text
 		if !doubt.Instead.IsZero() {
 			text += "; " + doubt.InsteadName + " is from " + doubt.Instead.UTC().Format(time.RFC3339)
@@ -148,14 +152,11 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 	return text
 }
 
-// doubts returns the doubts that the restore command prints for a backup. The plan has no reports of missing URLs.
-func (p *planner) doubts(
-	deployment string, v *desired.Volume, record *cluster.Backup, chosen *cluster.BackupEntry,
+// restoreDoubts returns the doubts that the restore command prints for a backup. The plan has no reports of missing
+// URLs. The live copy may be nil.
+func restoreDoubts(
+	record *cluster.Backup, chosen *cluster.BackupEntry, live *cluster.Volume, isLatest bool,
 ) []status.Doubt {
-	var live *cluster.Volume
-	if running, _ := p.inForce(deployment); running != nil && running.Volume(v.Name) != nil && v.Restore.Volume == "" {
-		live = cluster.LiveCopy(p.State.Volumes, running.EngineVolume(v.Name))
-	}
 	describe := func(e *cluster.BackupEntry) status.BackupEntry {
 		isOther := e.RelationTo(live) == cluster.RelationOther
 		return status.BackupEntry{At: e.At, Cluster: e.Cluster, Verification: e.Verification, OtherCopy: isOther}
@@ -164,7 +165,7 @@ func (p *planner) doubts(
 	for _, e := range record.Listed() {
 		listed.Entries = append(listed.Entries, describe(&e))
 	}
-	return listed.Doubts(new(describe(chosen)), v.Restore.At.IsZero())
+	return listed.Doubts(new(describe(chosen)), isLatest)
 }
 
 // mayBeOvertaken reports whether a restore by time may select a later backup than it selects from a record. A backup
