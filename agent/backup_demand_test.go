@@ -198,8 +198,8 @@ func TestRepairRetriesBackupTag(t *testing.T) {
 	}
 }
 
-// TestBackupBeforeUpdate checks that the backup uses the running revision's commands, and that it
-// counts only once its verification does not fail.
+// TestBackupBeforeUpdate checks that the backup uses the running revision's commands, and that the
+// rollout does not wait for a verification.
 func TestBackupBeforeUpdate(t *testing.T) {
 	withDemands(t, commands, func(w *world) {
 		running := w.state.View().Deployments["shop"]
@@ -208,20 +208,10 @@ func TestBackupBeforeUpdate(t *testing.T) {
 		})
 		next := view.Deployments["shop"]
 		next.Revision, next.Previous, next.Desired.Services[0].SpecHash = rev2, running, "hash-2"
-		w.archive.write("jaco_shop_data", "garbage")
-		w.changeState(func(s *fakeState) {
-			v := s.volumes["jaco_shop_data"]
-			v.HasData, v.Branch = true, 7
-			s.volumes["jaco_shop_data"] = v
-			s.demanded.services = []cluster.Service{{Deployment: "shop", Name: "web", Rollout: cluster.Rollout{SpecHash: running.Desired.Services[0].SpecHash}}}
-		})
-		w.state.accept(view)
-		w.advance(5 * time.Minute)
-		if r := w.lastResult(); r.Revision != rev2 || !strings.HasPrefix(r.Problem, "verification failed: ") {
-			t.Fatalf("with bad data: %+v", r)
-		}
 		w.archive.write("jaco_shop_data", "4 orders")
+		w.holdUpdate(view, true)
 		w.advance(time.Hour)
+		w.expectStored("4 orders:")
 		saved := slices.DeleteFunc(w.savedBackups(), func(b fakeBackup) bool { return b.text != "dump of 4 orders" })
 		if r := w.lastResult(); !r.Done() || len(saved) != 1 || saved[0].Reason != cluster.BeforeUpdate || saved[0].Branch != 7 {
 			t.Errorf("saved %+v, reported %+v", saved, r)

@@ -19,6 +19,7 @@ type fakeCluster struct {
 	votes   bool
 	gaps    atomic.Int64
 	keys    cluster.Keyring
+	tokens  []cluster.Token
 }
 
 var _ protection.ClusterState = (*fakeCluster)(nil)
@@ -26,6 +27,8 @@ var _ protection.ClusterState = (*fakeCluster)(nil)
 func (c *fakeCluster) Complete() bool { return c.votes }
 
 func (c *fakeCluster) Keys() cluster.Keyring { return c.keys }
+
+func (c *fakeCluster) Tokens() []cluster.Token { return c.tokens }
 
 func (c *fakeCluster) Save(_ context.Context, save func(string, int) error) error {
 	c.archive.write("state", "entry 78")
@@ -102,7 +105,7 @@ func TestStateBackups(t *testing.T) {
 // one backup.
 func TestNewKeysStartStateBackup(t *testing.T) {
 	view := backedUp(nil)
-	view.Cluster.Backup.Cluster = &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "0 0 29 2 *", Timezone: "UTC"}, Keep: desired.BackupKeep{Last: 9}, Every: 1}
+	view.Cluster.Backup.Cluster = &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "0 0 29 2 *", Timezone: "UTC"}, Keep: desired.BackupKeep{Last: 10}, Every: 1}
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive = newFakeArchive()
@@ -123,6 +126,8 @@ func TestNewKeysStartStateBackup(t *testing.T) {
 			{"a previous password", func() { view.Cluster.Backup.Targets[0].PreviousPasswords = []string{"old"} }, 7},
 			{"another restart", func() {}, 7},
 			{"no recovery keys", func() { view.Cluster.Backup.RecoveryKeys = []string{} }, 8},
+			{"a new token", func() { w.clusterState.tokens = []cluster.Token{{ID: "01"}} }, 8},
+			{"a revoked token", func() { w.clusterState.tokens[0].RevokeReason = "leaked" }, 9},
 		} {
 			step.change()
 			w.start()

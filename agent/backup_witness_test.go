@@ -51,7 +51,7 @@ func TestVolumeWithoutBackupSettingDoesNotWaitForTarget(t *testing.T) {
 		w.plan("jaco_shop_data")
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
-		w.wantWait("jaco_shop_data", "to start empty even if backups exist, remove x-jaco-backup")
+		w.wantWait("jaco_shop_data", "to start empty even if backups exist, give it `x-jaco-backup: none`")
 
 		view := backedUp(nil)
 		view.Deployments["shop"].Desired.Volumes[0].Backup = nil

@@ -30,6 +30,9 @@ type Backup struct {
 	// number of bytes that the backup added to the repository.
 	Saved       time.Time
 	Size, Added int64
+	// SaveSeconds is how long the newest backup took to save. It is 0 for the first backup in a target, and for a
+	// backup with a configured schedule.
+	SaveSeconds int64
 	// Proved is the time of the newest verified backup. Unproved is why a later backup failed
 	// verification, or "".
 	Proved   time.Time
@@ -153,6 +156,19 @@ func (c *ReportBackup) describe(r *AuditRecord) string {
 	return fmt.Sprintf("%s was backed up to %s (%d bytes)", name, b.Target, b.Size)
 }
 
+// slowBackupFactor is the inverse of the share of time that the backups of a volume may take with the default schedule.
+const slowBackupFactor = 10
+
+// ScheduledAfter returns the time after which a volume's schedule selects its next backup. The parameter since is the time
+// of the last backup. With the default schedule, a slow backup postpones the next one.
+func (b *Backup) ScheduledAfter(plan *desired.VolumeBackup, since time.Time) time.Time {
+	if !plan.DefaultSchedule || !since.Equal(b.Saved) {
+		return since
+	}
+	interval := time.Duration(b.SaveSeconds) * time.Second * slowBackupFactor
+	return since.Add(max(0, interval-DataName{b.Deployment, b.Volume}.Jitter(plan.Jitter)))
+}
+
 func (w *encoder) backup(v Backup) *jacov1.Backup {
 	return &jacov1.Backup{
 		Deployment: w.text(v.Deployment), Volume: w.text(v.Volume), Node: v.Node, Target: w.text(v.Target), Began: w.time(v.Began), Ended: w.time(v.Ended),
@@ -160,6 +176,7 @@ func (w *encoder) backup(v Backup) *jacov1.Backup {
 		Kept: each(v.Kept, w.time), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Engine: w.text(v.DockerName), Entries: each(v.Entries, w.backupEntry), Repository: w.text(v.Repository), Place: w.text(v.Place),
 		Warnings: each(v.Warnings, w.backupWarning), Folder: w.text(v.Folder), Listing: w.backupListing(v.Listing),
+		SaveSeconds: v.SaveSeconds,
 	}
 }
 
@@ -170,6 +187,7 @@ func (r *decoder) backup(m *jacov1.Backup) Backup {
 		Kept: each(m.GetKept(), r.time), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		DockerName: m.GetEngine(), Entries: each(m.GetEntries(), r.backupEntry), Repository: m.GetRepository(), Place: m.GetPlace(),
 		Warnings: each(m.GetWarnings(), r.backupWarning), Folder: m.GetFolder(), Listing: r.backupListing(m.GetListing()),
+		SaveSeconds: m.GetSaveSeconds(),
 	}
 }
 

@@ -135,6 +135,18 @@ func (c *ReportBackupResult) apply(t *applier) error {
 	return backupResults().put(t.tables, r)
 }
 
+// dropUpdateBackups removes the results of an earlier attempt to roll out a revision, so that its backups are repeated.
+func (t *applier) dropUpdateBackups(deployment string, revision signing.Hash) error {
+	for _, r := range backupResults().list(t.tables, allRecords()) {
+		if r.Deployment == deployment && r.Revision == revision && !revision.IsZero() {
+			if err := backupResults().drop(t.tables, r.key()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // dropRequest removes a request and its backup results.
 func (t *applier) dropRequest(q *TagRequest) error {
 	for _, volume := range q.Volumes {

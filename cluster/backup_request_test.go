@@ -59,3 +59,24 @@ func TestReportBackupResult(t *testing.T) {
 		t.Errorf("results outlive their request: %+v", got)
 	}
 }
+
+func TestBackupBeforeUpdateIsRepeatedAfterAnInterruption(t *testing.T) {
+	r := initialized(t)
+	r.must(shopData())
+	revision := signing.Hash{2}
+	setPulled := func(pulled signing.Hash) {
+		r.must(&ApplyPlan{Deployments: []DeploymentStatus{{Name: "shop", Pulled: pulled}}})
+	}
+	setPulled(revision)
+	report := tagResult("")
+	report.Result.BackupCause = BackupCause{Revision: revision}
+	r.must(report)
+	setPulled(signing.Hash{})
+	if got := r.state.Read().BackupResults(); len(got) != 1 {
+		t.Errorf("after the rollback, which needs the backup's time: %+v", got)
+	}
+	setPulled(revision)
+	if got := r.state.Read().BackupResults(); len(got) != 0 {
+		t.Errorf("at the retry: %+v", got)
+	}
+}

@@ -236,6 +236,7 @@ func (w *encoder) deploymentWithoutHold(v DeploymentStatus) *jacov1.DeploymentSt
 		Kept:             each(v.Kept, w.keptService),
 		Downgraded:       each(v.Downgrade.Services, w.keptService),
 		DowngradeFailure: w.text(v.Downgrade.Failure),
+		Pulled:           w.hash(v.Pulled),
 	}
 	if len(v.Releases) > 0 {
 		m.ConvergedBefore, m.ConvergedEarlier = w.hash(v.Releases[0]), each(v.Releases[1:], w.hash)
@@ -255,6 +256,7 @@ func (r *decoder) deploymentWithoutHold(m *jacov1.DeploymentStatus) DeploymentSt
 		Releases: releases, OnRequest: m.GetOnRequest(), FailedReplica: m.GetFailedReplica(),
 		RollbackSignedAt: r.time(m.GetRollbackSignedAt()),
 		RollbackHold:     m.GetRollbackHold(),
+		Pulled:           r.hash(m.GetPulled()),
 		Kept:             each(m.GetKept(), r.keptService),
 		Downgrade:        Downgrade{Services: each(m.GetDowngraded(), r.keptService), Failure: m.GetDowngradeFailure()},
 	}

@@ -24,13 +24,20 @@ func (t *applier) putDeployment(d DeploymentStatus) error {
 	}
 	d.CreateIndex, d.ModifyIndex = t.index, t.index
 	var request RunID
+	var pulled signing.Hash
 	if old := deployments().get(t.tables, d.Name); old != nil {
 		request = old.Request
+		pulled = old.Pulled
 		d.CreateIndex, d.ModifyIndex = old.CreateIndex, old.ModifyIndex
 		if reflect.DeepEqual(d, *old) {
 			return nil
 		}
 		d.ModifyIndex = t.index
+	}
+	if d.Pulled != pulled {
+		if err := t.dropUpdateBackups(d.Name, d.Pulled); err != nil {
+			return err
+		}
 	}
 	action := signing.ActionRetry
 	if q := tagRequests().get(t.tables, string(d.Request[:])); q != nil && q.Action() == signing.ActionRollback {

@@ -170,7 +170,7 @@ func readRecoveryKeys(v *value, name string, rep *report) []string {
 
 // readClusterBackup reads backup.cluster. It returns nil for the value none.
 func readClusterBackup(v *value, name string, rep *report) *VolumeBackup {
-	rep.expect(name, yamlschema.Words(backupNone))
+	rep.expect(name, yamlschema.Of(yamlschema.String))
 	if isBackupNone(v) {
 		return nil
 	}

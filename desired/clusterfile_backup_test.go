@@ -45,15 +45,18 @@ backup:
 		}},
 		{Name: "main", S3: &S3Target{Endpoint: "s3.example.com", Bucket: "acme-backups", Region: "eu", AccessKey: "acme", SecretKey: sealed}, Password: sealed, PreviousPasswords: []string{sealed}},
 		{Name: "nas", Path: "/mnt/nas/jaco", Generation: 2},
-	}}
+	}, Default: "nas"}
 	if diff := cmp.Diff(want, c.Backup); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	for name, want := range map[string]string{"nas": "", "": "several backup.targets", "tape": "the configured targets are box, main, nas"} {
+	for name, want := range map[string]string{"nas": "", "tape": "the configured targets are box, main, nas"} {
 		target, err := c.BackupTarget(name)
 		if want == "" && (err != nil || target.Name != name) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("target %q: %v, %v", name, target, err)
 		}
+	}
+	if target, err := c.BackupTarget(""); err != nil || target.Name != "nas" {
+		t.Errorf("the default target is %v, %v; want the first in the file", target, err)
 	}
 	if _, err := new(Cluster).BackupTarget(""); err == nil {
 		t.Error("BackupTarget succeeded without any targets")
@@ -125,18 +128,20 @@ func TestClusterBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := &VolumeBackup{Target: "main", Schedule: Schedule{Cron: "*/30 * * * *", Timezone: "UTC"}, Jitter: time.Minute, Keep: BackupKeep{Hourly: 24, Daily: 14}, Every: 1}
+	want := &VolumeBackup{Target: "main", Schedule: Schedule{Cron: "*/30 * * * *", Timezone: "UTC"}, Jitter: time.Minute, Keep: BackupKeep{Hourly: 24, Daily: 14}}
 	if diff := cmp.Diff(want, c.Backup.Cluster); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	for text, want := range map[string]string{
 		`{schedule: {cron: "0 3 * * *", timezone: Europe/Paris, missed_fires: skip}}`: "",
-		`{}`:                                       "cluster.schedule: must be set",
-		`{schedule: soon}`:                         "is not a valid schedule",
-		`{schedule: {timezone: UTC}}`:              "schedule.cron: must be set",
-		`{schedule: {cron: [1]}}`:                  "must be a non-empty string",
-		`{schedule: "0 3 * * *", to: nas}`:         "no backup.targets.nas: the configured targets are main",
-		`{schedule: "0 3 * * *", keep: {}}`:        "would keep no backups",
+		`{}`:                                "",
+		`none`:                              "",
+		`never`:                             "must be a mapping",
+		`{schedule: soon}`:                  "is not a valid schedule",
+		`{schedule: {timezone: UTC}}`:       "schedule.cron: must be set",
+		`{schedule: {cron: [1]}}`:           "must be a non-empty string",
+		`{schedule: "0 3 * * *", to: nas}`:  "no backup.targets.nas: the configured targets are main",
+		`{schedule: "0 3 * * *", keep: {}}`: "would keep no backups",
 		`{schedule: "0 3 * * *", dump: [pg_dump]}`: "dump",
 	} {
 		_, err := ParseCluster([]byte("backup: {targets: {main: {path: /b}}, cluster: " + text + "}"))
@@ -199,7 +204,8 @@ func TestRecoveryKeys(t *testing.T) {
 	for _, test := range []struct{ fields, problem string }{
 		{"[]", ""},
 		{"[" + sshKey + " alice@laptop, " + ageKey + "]" + state, ""},
-		{"[" + sshKey + "]", "needs a backup of the cluster's state"},
+		{"[" + sshKey + "]", ""},
+		{"[" + sshKey + "], cluster: none", "needs a backup of the cluster's state"},
 		{"null" + state, "must be a list"},
 		{sshKey + state, "must be a list"},
 		{`["` + sshKey + `\n` + sshKey + `"]` + state, "several lines"},

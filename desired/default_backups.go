@@ -58,41 +58,78 @@ func (d *Deployment) IsProduction() bool {
 	return !d.IsPreview() && (d.Folder == "" || d.Folder == d.Name)
 }
 
-// WithDefaultBackups returns d with the default backup for each volume and writable host path that has no x-jaco-backup.
-// It returns d itself if nothing is added, as for a cluster without a target, or outside of production. The function
-// isSavedElsewhere reports whether another deployment backs up a Docker volume.
+// WithDefaultBackups returns d with the default backup for each volume and writable host path of production that has no
+// x-jaco-backup, if the cluster has a target. It replaces the result of an earlier call, and returns d itself if there is
+// nothing to change. The function isSavedElsewhere reports whether another deployment decides about a Docker volume.
 func (d *Deployment) WithDefaultBackups(c *Cluster, isSavedElsewhere func(dockerName string) bool) *Deployment {
-	if d == nil || !c.HasBackupTarget() || !d.IsProduction() {
+	if d == nil {
+		return nil
+	}
+	hadDefaults := slices.ContainsFunc(d.BackedUp(), hasImplicitBackup)
+	getsDefaults := c.HasBackupTarget() && d.IsProduction()
+	if !hadDefaults && !getsDefaults {
 		return d
 	}
+	out := d.withoutDefaultBackups()
+	if getsDefaults {
+		out.addVolumeBackups(c, isSavedElsewhere)
+		out.addPathBackups(c)
+	}
+	if !hadDefaults && !slices.ContainsFunc(out.BackedUp(), hasImplicitBackup) {
+		return d
+	}
+	return out
+}
+
+func hasImplicitBackup(v *Volume) bool { return v.Backup != nil && v.Backup.IsImplicit }
+
+// HasBackupSetting reports whether the compose file has x-jaco-backup for the volume.
+func (v *Volume) HasBackupSetting() bool {
+	return v.NoBackup || v.Backup != nil && !v.Backup.IsImplicit
+}
+
+// withoutDefaultBackups returns a copy of d whose volumes and services may be modified.
+func (d *Deployment) withoutDefaultBackups() *Deployment {
 	out := *d
 	out.Volumes = slices.Clone(d.Volumes)
 	out.Services = slices.Clone(d.Services)
 	for i := range out.Volumes {
-		if v := &out.Volumes[i]; d.needsDefaultBackup(v, c) && !isSavedElsewhere(v.EngineName(d.Name)) {
-			v.Backup = newVolumeBackup()
-			out.chooseMethod(v)
+		if v := &out.Volumes[i]; hasImplicitBackup(v) {
+			v.Backup = nil
 		}
 	}
 	for i := range out.Services {
 		s := &out.Services[i]
-		for _, m := range s.Container.Mounts {
-			if !out.pathNeedsDefaultBackup(s, m, c) {
-				continue
-			}
-			v := Volume{
-				Name:     HostPathName(m.Source),
-				Backup:   newVolumeBackup(),
-				HostPath: &BackedUpPath{Path: m.Source, Service: s.Name, Target: m.Target},
-			}
-			out.chooseMethod(&v)
-			s.PathBackups = append(slices.Clip(s.PathBackups), v)
-		}
-	}
-	if len(out.BackedUp()) == len(d.BackedUp()) {
-		return d
+		s.PathBackups = slices.DeleteFunc(slices.Clone(s.PathBackups), func(v Volume) bool { return v.Backup.IsImplicit })
 	}
 	return &out
+}
+
+func (d *Deployment) addVolumeBackups(c *Cluster, isSavedElsewhere func(dockerName string) bool) {
+	for i := range d.Volumes {
+		if v := &d.Volumes[i]; d.needsDefaultBackup(v, c) && !isSavedElsewhere(v.EngineName(d.Name)) {
+			d.setDefaultBackup(v)
+		}
+	}
+}
+
+func (d *Deployment) addPathBackups(c *Cluster) {
+	for i := range d.Services {
+		s := &d.Services[i]
+		for _, m := range s.Container.Mounts {
+			if d.pathNeedsDefaultBackup(s, m, c) {
+				v := Volume{Name: HostPathName(m.Source), HostPath: &BackedUpPath{Path: m.Source, Service: s.Name, Target: m.Target}}
+				d.setDefaultBackup(&v)
+				s.PathBackups = append(s.PathBackups, v)
+			}
+		}
+	}
+}
+
+func (d *Deployment) setDefaultBackup(v *Volume) {
+	v.Backup = newVolumeBackup()
+	v.Backup.IsImplicit = true
+	d.chooseMethod(v)
 }
 
 // needsDefaultBackup reports whether a volume has no x-jaco-backup, and has one copy of its data on a node.
@@ -125,12 +162,16 @@ func (d *Deployment) pathNeedsDefaultBackup(s *Service, m Mount, c *Cluster) boo
 	case !c.MayHoldData(m.Source), c.overlapsBackupTarget(m.Source):
 		return false
 	}
-	return d.Volume(HostPathName(m.Source)) == nil && !d.DeclinesPathBackup(m.Source)
+	return d.Volume(HostPathName(m.Source)) == nil && !d.DeclinesBackup(m)
 }
 
-// DeclinesPathBackup reports whether a mount of a host path has `x-jaco-backup: none`.
-func (d *Deployment) DeclinesPathBackup(hostPath string) bool {
-	return slices.ContainsFunc(d.Services, func(s Service) bool { return slices.Contains(s.PathsWithoutBackup, hostPath) })
+// DeclinesBackup reports whether the volume or host path of a mount has `x-jaco-backup: none`.
+func (d *Deployment) DeclinesBackup(m Mount) bool {
+	if m.Kind != BindMount {
+		v := d.Volume(m.Volume)
+		return v != nil && v.NoBackup
+	}
+	return slices.ContainsFunc(d.Services, func(s Service) bool { return slices.Contains(s.PathsWithoutBackup, m.Source) })
 }
 
 // HasBackupTarget reports whether the cluster can make backups.
@@ -157,4 +198,10 @@ func (b *Backup) WithDefaults(recoveryKeys []string) *Backup {
 		out.RecoveryKeys = recoveryKeys
 	}
 	return &out
+}
+
+// LacksRecoveryKeys reports whether the cluster's state is backed up without recovery keys, and without the empty list
+// that confirms this. The receiver may be nil.
+func (b *Backup) LacksRecoveryKeys() bool {
+	return b != nil && b.Cluster != nil && b.RecoveryKeys == nil
 }

@@ -138,7 +138,7 @@ func TestHostPathSettingsThatCannotWork(t *testing.T) {
 		{base: dbWith("{type: tmpfs, target: /data, " + pathBackup + "}"), want: "only a host path or a named volume"},
 		{base: dbWith(bind("/etc", pathBackup)), want: "belongs to the node"},
 		{base: dbWith(bind("/srv/db", "read_only: true, "+pathBackup)), want: "read-only"},
-		{base: dbWith(bind("/srv/db", "x-jaco-backup: {}")), want: "volumes[0].x-jaco-backup.schedule: must be set"},
+		{base: dbWith(bind("/srv/db", "x-jaco-backup: off")), want: "volumes[0].x-jaco-backup: must be none, or a mapping"},
 		{base: dbWith(bind("/srv/db", `x-jaco-backup: {schedule: "1 1 * * *", verify: {service: web, check: x}}`)), want: "does not mount"},
 		{base: dbWith(bind("/srv/db", pathBackup) + ", {type: bind, source: /srv/db, target: /b, " + pathBackup + "}"), want: "already backs up"},
 		{base: backedUp + "volumes: {host-srv-db: {}}", want: "and so is a volume"},

@@ -13,7 +13,7 @@ import (
 
 // VolumeBackup configures the backups of a volume (x-jaco-backup).
 type VolumeBackup struct {
-	Target   string `json:",omitempty"` // a target in cluster.yaml; "" selects the only target
+	Target   string `json:",omitempty"` // a target in cluster.yaml; "" selects the default target
 	Schedule Schedule
 	// DefaultSchedule is set if the file has no schedule. A slow backup then runs less often, and never delays
 	// a backup that has a schedule.
@@ -46,6 +46,8 @@ type VolumeBackup struct {
 	DefaultBeforeUpdate bool `json:",omitempty"`
 	// KeepOnDemand overrides the default of OnDemandRetention if it is not zero.
 	KeepOnDemand time.Duration `json:",omitempty"`
+	// IsImplicit is set if the volume has no x-jaco-backup; see Deployment.WithDefaultBackups.
+	IsImplicit bool `json:",omitempty"`
 	// HasMethod is set if the file chooses between a dump and the files.
 	HasMethod bool `json:"-"`
 }
@@ -135,7 +137,7 @@ func isBackupNone(v *value) bool { return v.shape == scalar && v.text == backupN
 // cannot be read.
 func readVolumeBackup(e *entry, at string, rep *report) *VolumeBackup {
 	if e.value.shape == scalar {
-		rep.expect(at, yamlschema.Words(backupNone))
+		rep.expect(at, yamlschema.Of(yamlschema.String))
 		if !isBackupNone(e.value) {
 			rep.addf(e.line, at, `must be none, or a mapping such as {schedule: "15 3 * * *"}`)
 		}
@@ -343,14 +345,20 @@ func (b *builder) checkBackups(d *Deployment) {
 	}
 }
 
-// backupsOf returns the backup settings of the volumes and host paths that a container mounts, for comparisons.
+// backupsOf returns the x-jaco-backup of the volumes and host paths that a container mounts, for comparisons.
+// The value none has the zero value.
 func backupsOf(d *Deployment, c *Container) map[string]VolumeBackup {
 	found := map[string]VolumeBackup{}
 	for _, v := range d.BackedUp() {
-		if slices.ContainsFunc(c.Mounts, v.IsMountedBy) {
+		if !v.Backup.IsImplicit && slices.ContainsFunc(c.Mounts, v.IsMountedBy) {
 			plan := *v.Backup
 			plan.Schedule.times = nil
 			found[v.Name] = plan
+		}
+	}
+	for _, m := range c.Mounts {
+		if d.DeclinesBackup(m) {
+			found[cmp.Or(m.Volume, HostPathName(m.Source))] = VolumeBackup{}
 		}
 	}
 	return found

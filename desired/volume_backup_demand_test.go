@@ -9,8 +9,8 @@ import (
 func TestBackupOnDemandFields(t *testing.T) {
 	backup := func(fields string) string { return "x-jaco-backup: {schedule: '1 2 * * *', " + fields + "}" }
 	plain := mustCompileVolume(t, "shop", backup(""))
-	if plain.Volumes[0].Backup.BeforeUpdate {
-		t.Error("before_update is on by default")
+	if !plain.Volumes[0].Backup.BeforeUpdate {
+		t.Error("before_update is off by default")
 	}
 	for fields, hours := range map[string]time.Duration{"": 14 * 24, "keep_on_demand: 30d": 30 * 24, "keep_on_demand: 12h": 12} {
 		d := mustCompileVolume(t, "shop", backup("before_update: true, "+fields))

@@ -122,7 +122,7 @@ func (r *VolumeRestore) Setting() string {
 func (v *Volume) Restores() bool { return v.Restore != nil && !v.Restore.Abandoned }
 
 // RestoreTarget returns the target to restore from. It defaults to the target of the volume's
-// own backups; "" means the only target in cluster.yaml.
+// own backups; "" means the default target in cluster.yaml.
 func (v *Volume) RestoreTarget() string {
 	switch {
 	case v.Restore != nil && v.Restore.Target != "":
@@ -139,7 +139,7 @@ func restoreFields() []field {
 		{path: restore, verdict: honoured, note: "restores a backup into a new volume: `latest`, a time, `none`, or a mapping; see [Restore](../data/restore.md)"},
 		{path: restore + ".backup", verdict: honoured, note: "`latest`, or a time in UTC such as `\"2026-12-19T03:15\"`"},
 		{path: restore + ".exact", verdict: honoured, note: "`true`: restores only the backup that started at the given second"},
-		{path: restore + ".from", verdict: honoured, note: "a target in `cluster.yaml`; default: the target of `x-jaco-backup`, or the only target"},
+		{path: restore + ".from", verdict: honoured, note: "a target in `cluster.yaml`; default: the target of the volume's backups"},
 		{path: restore + ".volume", verdict: honoured, note: "`DEPLOYMENT/VOLUME`: restores a backup of another volume"},
 		{path: restore + ".cluster", verdict: honoured, note: "the id of another cluster that made the backup"},
 		{path: "volumes.*.x-jaco-ignore-backups", verdict: honoured,

@@ -167,7 +167,7 @@ func TestRetryKeepsData(t *testing.T) {
 	revision := m.commit("restored", dbService("v2"))
 	m.wantHeld(true)
 	q := cluster.TagRequest{Tag: "retry/shop/1", Deployment: "shop"}
-	if _, err := verified.ActionRevision(m.state.Read(), m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "changes or backs up a volume") {
+	if _, err := verified.ActionRevision(m.state.Read(), m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "changes a volume") {
 		t.Errorf("the tag is not refused: %v", err)
 	}
 	before := m.startsOf("v2-db@restored")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -99,10 +100,55 @@ func TestBeforeUpdateHoldsTheDeployment(t *testing.T) {
 	}
 }
 
-func TestBeforeUpdateIgnoresStatelessChanges(t *testing.T) {
+// A new image may migrate the database when it starts, even if it mounts no volume.
+func TestBeforeUpdateHoldsOnlyANewImageOfAStatelessService(t *testing.T) {
 	m := newHoldSim(t)
 	m.commit("v1", "v1", "v2")
-	m.expect("after a change of web", "v1-blog:1 v1-db:1 v2-web:1")
+	m.view.Deployments["shop"].Desired.Service("web").Container.Image = "web:v1"
+	m.expect("after a change of web's settings", "v1-blog:1 v1-db:1 v2-web:1")
+	revision := m.commit("v1", "v1", "v3")
+	m.expect("with a new image", "v1-blog:1 v1-db:1 v2-web:1")
+	m.result(revision, "")
+	m.expect("after the backup", "v1-blog:1 v1-db:1 v3-web:1")
+}
+
+func TestUpgradeHoldsNoRevisionByDefault(t *testing.T) {
+	m := newHoldSim(t)
+	m.commit("v2", "v1", "v1", func(v *desired.Volume) { v.Backup.DefaultBeforeUpdate = true })
+	m.view.Deployments["shop"].Rules = signing.RulesRelease8
+	m.expect("under the previous release's rules", "v1-blog:1 v1-web:1 v2-db:1")
+}
+
+func TestBackupBeforeUpdateWaitsForTheImages(t *testing.T) {
+	m := newHoldSim(t)
+	revision := m.commit("v2", "v1", "v1")
+	beat := &liveness.PrefetchStatus{Claim: m.view.Claim}
+	m.images = map[string]*liveness.PrefetchStatus{m.get(t, "shop", "db", 1).Node: beat}
+	for problem, want := range map[string]status.HealthAxis{"": status.HealthProgressing, "no space": status.HealthDegraded} {
+		beat.Missing = map[string]string{"db:v2": problem}
+		m.settled(t)
+		if m.statuses["shop"].Pulled == revision {
+			t.Fatalf("the backup may begin during the pull (%q)", problem)
+		}
+		m.expectHealth(want, "db:v2", problem)
+	}
+	beat.Missing = nil
+	m.settled(t)
+	if m.statuses["shop"].Pulled != revision {
+		t.Error("the backup may not begin after the pull")
+	}
+}
+
+func TestRetryRepeatsTheBackup(t *testing.T) {
+	m := newHoldSim(t)
+	m.fate["v2-db"] = crashes
+	revision := m.commit("v2", "v1", "v1")
+	m.result(revision, "")
+	m.expect("after the rollback", "v1-blog:1 v1-db:1 v1-web:1")
+	recorded := *m.statuses["shop"]
+	if !recorded.Pulled.IsZero() || !m.view.Deployments["shop"].CanRetry(recorded) {
+		t.Errorf("want a revision that can be retried with a new backup: %+v", recorded)
+	}
 }
 
 func TestBeforeUpdateIgnoresNewPassword(t *testing.T) {

@@ -132,9 +132,8 @@ func TestRetryLeavesDataAlone(t *testing.T) {
 		"added restore": func(d *desired.Deployment) {
 			d.Volumes = append(d.Volumes, desired.Volume{Name: "more", Engine: "restored", Restore: &desired.VolumeRestore{At: epoch}})
 		},
-		"removal":       func(d *desired.Deployment) { d.Volumes = nil },
-		"other copy":    func(d *desired.Deployment) { d.Volumes[0].Home = "n1" },
-		"before_update": func(d *desired.Deployment) { d.Volumes[0].Backup = &desired.VolumeBackup{BeforeUpdate: true} },
+		"removal":    func(d *desired.Deployment) { d.Volumes = nil },
+		"other copy": func(d *desired.Deployment) { d.Volumes[0].Home = "n1" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newRollbackSim(t, "n1")
@@ -146,7 +145,7 @@ func TestRetryLeavesDataAlone(t *testing.T) {
 			m.failPulls(web.SpecHash)
 			m.setPassword("docker.io", "first")
 			m.wantHeld(true)
-			m.wantStatus("It is not retried automatically, because it changes or backs up a volume")
+			m.wantStatus("It is not retried automatically, because it changes a volume")
 		})
 	}
 }

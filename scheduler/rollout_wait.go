@@ -14,7 +14,11 @@ type rolloutWait struct {
 	stuck bool
 	// freezes is set if no earlier revision runs in place of the held revision.
 	freezes bool
-	data    *verified.DataHold // nil while the revision waits for a backup
+	// Exactly one of data and backup is set.
+	data   *verified.DataHold
+	backup *verified.BackupHold
+	// hasJustPulled is set if the backups may begin, and the deployment's status does not show that yet.
+	hasJustPulled bool
 }
 
 // rolloutWaits holds the waits by deployment.

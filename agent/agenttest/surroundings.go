@@ -32,6 +32,8 @@ type workerState struct{}
 func (workerState) Complete() bool        { return false }
 func (workerState) Keys() cluster.Keyring { return cluster.Keyring{} }
 
+func (workerState) Tokens() []cluster.Token { return nil }
+
 func (workerState) Save(context.Context, func(string, int) error) error { return errors.ErrUnsupported }
 func (workerState) Verify(context.Context, func(string) error) error    { return errors.ErrUnsupported }
 

@@ -92,6 +92,9 @@ func OpenDemands(tags []cluster.TagRequest, holds map[string]*verified.BackupHol
 	now time.Time) map[cluster.DataName][]Demand {
 	open := map[cluster.DataName][]Demand{}
 	for deployment, hold := range holds {
+		if hold.AwaitsImages {
+			continue
+		}
 		for _, b := range hold.Pending {
 			open[cluster.DataName{Deployment: deployment, Volume: b.Volume}] = []Demand{{cause: cluster.BackupCause{Revision: hold.Revision}}}
 		}
@@ -134,7 +137,10 @@ func (d *Demands) assign(r *Run, open []Demand, now time.Time) (at time.Time) {
 		if last == nil || !last.retryAt(r.circumstances).After(now) {
 			reason, err := d.reasonFor(o)
 			if err == nil {
-				r.cause, r.Reason, r.KeepUntil = o.cause, reason, now.Add(r.Volume.Backup.OnDemandRetention())
+				r.cause = o.cause
+				r.update = o.cause.Revision
+				r.Reason = reason
+				r.KeepUntil = now.Add(r.Volume.Backup.OnDemandRetention())
 				return time.Time{}
 			}
 			last = d.recordLocked(key, r, cluster.BackupResult{Problem: engine.ErrorReason(err)})
@@ -165,7 +171,7 @@ func (d *Demands) Finish(r *Run, b *cluster.Backup) {
 	switch {
 	case b.Saved.Equal(r.Before.Saved): // nothing new was saved
 		result.Problem = b.Problem
-	case b.Unproved != "":
+	case b.Unproved != "" && !r.IsBeforeUpdate():
 		result.Problem = display.Cut("verification failed: "+b.Unproved, engine.MaxReasonBytes)
 	default:
 		result.Saved, result.KeepUntil = b.Saved, r.KeepUntil

@@ -68,7 +68,7 @@ func VolumeTargets(settings *desired.Backup, records []cluster.Backup) (used []*
 }
 
 // describeData lists the Docker volumes that the deployments select, their live copies, and the nodes of
-// host paths. It omits unnamed volumes, because each run of a job may create one.
+// host paths. It also lists the revoked tokens, which a recovery would otherwise revive. It omits unnamed volumes, because each run of a job may create one.
 func describeData(in *Input) (text []byte) {
 	for _, name := range slices.Sorted(maps.Keys(in.View.Deployments)) {
 		for d, i := in.View.Deployments[name].Desired, 0; d != nil && i < len(d.Volumes); i++ {
@@ -78,6 +78,11 @@ func describeData(in *Input) (text []byte) {
 	for i := range in.Volumes {
 		if v := &in.Volumes[i]; v.Written && v.PinsService() && !v.Unnamed() {
 			text = fmt.Appendf(text, "%q %q %d %d\n", v.DockerName, v.Node, v.Generation, v.Branch)
+		}
+	}
+	for i := range in.Tokens {
+		if token := &in.Tokens[i]; token.RevokeReason != "" {
+			text = fmt.Appendf(text, "%q\n", token.ID)
 		}
 	}
 	for i := range in.HostPaths {

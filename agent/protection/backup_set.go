@@ -120,7 +120,7 @@ func (v *pausedVolume) closeDraft() {
 func (v *pausedVolume) capture(ctx context.Context) {
 	timeout := defaultPauseTimeout
 	remedy := fmt.Sprintf("in x-jaco-backup, add a dump, or set pause: true to allow a pause of %s", acceptedPauseTimeout)
-	if v.run.Volume.Backup.HasMethod {
+	if plan := v.run.Volume.Backup; plan.HasMethod && plan.Pause {
 		timeout = acceptedPauseTimeout
 		remedy = "in x-jaco-backup, replace pause with a dump"
 	}

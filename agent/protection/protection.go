@@ -76,6 +76,7 @@ func (k *Keeper) CheckStart(ctx context.Context, s *Start, volumes []Volume) err
 // raft log before any replica can write to it, so that the cluster knows about all data. See package
 // retry for the errors.
 func (k *Keeper) PrepareVolumes(ctx context.Context, s *Start, volumes []Volume) error {
+	k.backups.awaitLastPasses(ctx, s)
 	return k.preparer.prepareVolumes(ctx, s, volumes)
 }
 

@@ -125,10 +125,17 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 		list = append(list, volumeDangers(before, after, was.Name)...)
 	}
 	for _, was := range before.BackedUp() {
-		if was.HostPath != nil && after.PathBackup(was.HostPath.Path) == nil && !slices.ContainsFunc(after.BackedUp(), func(v *desired.Volume) bool {
+		if was.HostPath != nil && !after.IsProduction() && after.PathBackup(was.HostPath.Path) == nil && !slices.ContainsFunc(after.BackedUp(), func(v *desired.Volume) bool {
 			return v.ReplacesPath(after.Name, was.HostPath.Path)
 		}) {
 			list = append(list, fmt.Sprintf("the data of host path %s is no longer backed up", was.HostPath.Path))
+		}
+	}
+	for i := range after.Services {
+		for _, path := range after.Services[i].PathsWithoutBackup {
+			if !before.DeclinesBackup(desired.Mount{Kind: desired.BindMount, Source: path}) && after.IsProduction() {
+				list = append(list, fmt.Sprintf("the data of host path %s is not backed up (x-jaco-backup: none)", path))
+			}
 		}
 	}
 	for i := range after.Services {
@@ -157,6 +164,11 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 	return list
 }
 
+// hasBackups reports whether a volume is backed up if the cluster has a target.
+func hasBackups(d *desired.Deployment, v *desired.Volume) bool {
+	return v.Backup != nil || d.IsProduction() && !v.NoBackup
+}
+
 // volumeDangers lists the dangerous changes of one volume of the old revision.
 func volumeDangers(before, after *desired.Deployment, name string) (list []string) {
 	was, v := before.Volume(name), after.Volume(name)
@@ -177,7 +189,7 @@ func volumeDangers(before, after *desired.Deployment, name string) (list []strin
 		list = append(list, fmt.Sprintf("volume %s uses the copy on node %s, which may hold other data (x-jaco-home); "+
 			"if another copy is live, its services restart and no longer see its writes", name, v.Home))
 	}
-	if was.Backup != nil && v.Backup == nil {
+	if hasBackups(before, was) && !hasBackups(after, v) {
 		list = append(list, fmt.Sprintf("volume %s is no longer backed up", name))
 	}
 	if v.Prune && !was.Prune {

@@ -62,7 +62,7 @@ func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash, byPerso
 		return fmt.Errorf("the trust policy no longer approves revision %s: %s; follow the advice of jaco status, then push a new tag",
 			a.Revision.Short(), a.Outdated.Reason)
 	case a.RunsEarlierRevision(status) && !a.CanRetry(status):
-		return fmt.Errorf("revision %s changes or backs up a volume, and clients may have written data since its rollback: push a commit that changes the deployment instead",
+		return fmt.Errorf("revision %s changes a volume, and clients may have written data since its rollback: push a commit that changes the deployment instead",
 			a.Revision.Short())
 	}
 	return nil

@@ -181,7 +181,7 @@ func (v *View) BackupVolumes(deployment string) ([]string, error) {
 		names = append(names, volume.Name)
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("deployment %s has no volume with x-jaco-backup: add it to the compose file, then push a new tag", v.DisplayName(deployment))
+		return nil, fmt.Errorf("deployment %s has no data that is backed up: see jaco status backups, then push a new tag", v.DisplayName(deployment))
 	}
 	return names, nil
 }

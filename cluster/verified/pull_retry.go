@@ -73,8 +73,8 @@ func Retried(s cluster.DeploymentStatus) cluster.DeploymentStatus {
 
 // CanRetry reports whether revision a, which was rolled back, may roll out again without a commit
 // to its deployment. Clients may have written data since the rollback, so the revision must not
-// restore, replace, move or remove a volume. It must not rely on before_update either, because that
-// backup predates the rollback. The current trust policy must still approve it, and no tag
+// restore, replace, move or remove a volume. It must not rely on a backup before the update that would
+// not be repeated. The current trust policy must still approve it, and no tag
 // may have requested the rollback. A revision that only awaits a person has never started, so its volumes do not matter.
 func (a *Accepted) CanRetry(s cluster.DeploymentStatus) bool {
 	running := a.RollbackTarget(s)
@@ -91,6 +91,7 @@ func (a *Accepted) CanRetry(s cluster.DeploymentStatus) bool {
 	}
 	return !slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool {
 		added := running.VolumeOf(a.Desired.EngineVolume(v.Name)) == nil
-		return backsUpBeforeUpdate(v) || added && (v.Restore != nil || v.From != "" || v.Home != "" || v.Node != "")
+		hasStaleBackup := a.skipsDefaultBackup() && v.Backup != nil && a.backsUpBeforeUpdate(&v)
+		return hasStaleBackup || added && (v.Restore != nil || v.From != "" || v.Home != "" || v.Node != "")
 	})
 }

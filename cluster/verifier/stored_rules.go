@@ -17,6 +17,9 @@ const splitVersion = int(cluster.FormatRelease3)
 // compilesAsLegacy returns desired.Options.Legacy for a revision with the given Pin.Rules.
 func compilesAsLegacy(rules signing.Rules) bool { return rules < signing.RulesChanges }
 
+// requiresRecoveryKeys reports whether a claim's cluster.yaml must pass claimcheck.CheckRecoveryKeys.
+func requiresRecoveryKeys(rules signing.Rules) bool { return rules >= signing.RulesRelease9 }
+
 // specHashRules returns one version of the rules for each way to compute spec hashes, newest first.
 func specHashRules() []signing.Rules {
 	return []signing.Rules{signing.RulesRelease8, signing.RulesChanges, signing.RulesWholeFile}

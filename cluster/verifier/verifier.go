@@ -358,6 +358,9 @@ func (v *Verifier) followLog(ctx context.Context, snapshot *claimLog) error {
 	if record, rules := v.Record(), cluster.RulesOf(snapshot.Format()); rules > record.Rules {
 		record.raiseRules(rules)
 		v.setRecord(record)
+		if err := v.publish(record, nil); err != nil { // the rules select the defaults of backups
+			return err
+		}
 	}
 	if v.unsaved {
 		if err := v.save(v.Record(), nil); err != nil {

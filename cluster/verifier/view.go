@@ -64,6 +64,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.viewOutdated(view, &record)
 	blockRollbacksAfterTakeOver(view)
 	blockRollbacksToLostPorts(view)
+	view = view.WithDefaultBackups(defaultRecoveryKeys(v.config.Objects, &record))
 	view = withoutReplaced(view, v.config.State.Read(), v.config.Now)
 	v.mu.Lock()
 	shareUnchanged(view, v.view)

@@ -17,7 +17,7 @@ func leftBehind(view *verified.View, was *desired.Deployment, a *verified.Accept
 		if path == "" || s.Covers || s.To == (verified.Storage{}) || view.WritesPath(path) {
 			continue
 		}
-		if v := a.Desired.Volume(s.Mount.Volume); was != nil && was.PathBackup(path) != nil && v != nil && v.Backup == nil {
+		if v := a.Desired.Volume(s.Mount.Volume); was != nil && was.PathBackup(path) != nil && v != nil && v.Backup == nil && !v.NoBackup {
 			warnings = append(warnings, fmt.Sprintf("%s: the data of host path %s will no longer be backed up; move x-jaco-backup to volume %s",
 				view.DisplayName(a.Name), path, v.Name))
 		}

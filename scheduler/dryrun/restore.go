@@ -78,10 +78,7 @@ func restoreObstacle(view *verified.View, d *desired.Deployment, v *desired.Volu
 	name := verified.RestoreSource(d.Name, v)
 	source := view.DeclaredVolume(name)
 	isDump := source != nil && source.Backup != nil && source.Backup.IsDump()
-	hasSeveralTargets := view.Cluster.Backup != nil && len(view.Cluster.Backup.Targets) > 1
 	switch {
-	case hasSeveralTargets && v.RestoreTarget() == "":
-		return "the cluster has several backup targets; add `from: TARGET` to x-jaco-restore"
 	case isDump && source.Backup.Dump != nil && v.DumpLoader() == nil:
 		return name.String() + " is backed up as a dump, and this volume has no command to load it; see docs/data/restore.md#load-a-dump"
 	case isDump && d.DumpService(v) == "":

@@ -169,7 +169,7 @@ func (r *importReport) losses() summaryList {
 }
 
 func (r *importReport) withoutBackup() summaryList {
-	list := summaryList{title: "Has no backup (docs/data/backups.md):", marker: "  "}
+	list := summaryList{title: "Has no backup until you add a target (docs/data/backups.md):", marker: "  "}
 	for _, s := range r.Stacks {
 		if len(s.WithoutBackup) > 0 {
 			list.items = append(list.items, s.Deployment+": "+strings.Join(s.WithoutBackup, ", "))

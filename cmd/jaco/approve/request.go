@@ -119,7 +119,7 @@ func backup(st *status.Status, d *status.Deployment) (preparedRequest, error) {
 		}
 	}
 	if len(p.notes) == 0 {
-		return p, cli.WithHint(fmt.Errorf("%s has nothing to back up", name), "Add `x-jaco-backup` to a volume first. See docs/data/backups.md.")
+		return p, cli.WithHint(fmt.Errorf("%s has nothing to back up", name), "Run `jaco status backups` to see which data has no backups.")
 	}
 	return p, nil
 }

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/desired/recovery"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -21,12 +21,6 @@ type Edit struct {
 	Text []byte // the new content of the file
 	// Added names the signers whose keys are new. Unable names the root signers who have no suitable key.
 	Added, Unable []string
-}
-
-// Of returns the keys of a signer that can be recovery keys.
-func Of(trust *signing.Trust, s *signing.Signer, now time.Time) []string {
-	keys := slices.Clone(readers.RecipientsOf(trust, s, now))
-	return slices.DeleteFunc(keys, func(key string) bool { return recovery.CheckKey(key) != nil })
 }
 
 // Listed returns the normalized recovery keys of a cluster file, or nil if it has none or is invalid.
@@ -65,7 +59,7 @@ func addRoots(text []byte, isRemoved func(string) bool, trust *signing.Trust, no
 		if !slices.Contains(trust.Root, s.Name) || isListed {
 			continue
 		}
-		keys := slices.DeleteFunc(Of(trust, s, now), isRemoved)
+		keys := slices.DeleteFunc(claimcheck.RecoveryKeysOf(trust, s, now), isRemoved)
 		if len(keys) == 0 {
 			e.Unable = append(e.Unable, s.Name)
 			continue

@@ -70,7 +70,7 @@ func lostPathsWithoutBackup(st *status.Status, d *status.Deployment) (lost []los
 				h.State == status.HostPathLive && !slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == h.Node })
 			if u.Deployment == d.Name && u.HostPath == h.Path && slices.Contains(u.Nodes, h.Node) && gone {
 				lost = append(lost, lostVolume{label: d.DisplayName() + u.Label(), deployment: d,
-					problem: cluster.JoinReasons("the host path has no x-jaco-backup", "on node "+h.Node+": "+h.Reason)})
+					problem: cluster.JoinReasons("the host path is not backed up", "on node "+h.Node+": "+h.Reason)})
 			}
 		}
 	}
@@ -101,7 +101,7 @@ func missingVolumes(st *status.Status, deployment string) map[string][]*status.V
 func withoutBackup(st *status.Status, d *status.Deployment, name string, copies []*status.Volume) lostVolume {
 	last := copies[len(copies)-1]
 	v := lostVolume{label: d.DisplayName() + "/" + name, deployment: d, edit: composeedit.Volume{Name: last.Name},
-		problem: cluster.JoinReasons("the volume has no x-jaco-backup", last.Reason)}
+		problem: cluster.JoinReasons("the volume is not backed up", last.Reason)}
 	if last.Name == "" {
 		v.service = last.Service
 		v.label = fmt.Sprintf("%s/%s.%d:%s", d.DisplayName(), last.Service, last.Slot, last.Path)

@@ -112,7 +112,7 @@ func newVolumeRestore(st *status.Status, data dataArgument) (*volumeRestore, err
 		}
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("no volume or host path of %s has x-jaco-backup (docs/data/backups.md)", r.deployment.DisplayName())
+		return nil, fmt.Errorf("no volume or host path of %s is backed up (docs/data/backups.md)", r.deployment.DisplayName())
 	}
 	return nil, fmt.Errorf("name a volume or host path that has backups: %s", strings.Join(names, ", "))
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
@@ -64,7 +65,7 @@ func (e *recoveryEdit) printSteps(r *policyedit.Report, name string) {
 // is that signer's.
 func offerRecoveryKey(r *policyedit.Report, name string, now time.Time) {
 	trust := r.Policy.After
-	if !slices.Contains(trust.Root, name) || len(recoverykeys.Of(trust, findSigner(trust, name), now)) == 0 {
+	if !slices.Contains(trust.Root, name) || len(claimcheck.RecoveryKeysOf(trust, findSigner(trust, name), now)) == 0 {
 		return
 	}
 	lacksKey := func(file string) bool {

@@ -86,12 +86,17 @@ func readLogins(getenv func(string) (string, bool)) map[string]string {
 	return logins
 }
 
+// clusterSettings returns the fleet's cluster.yaml, or empty settings if it is missing or invalid.
+func (f *importedFleet) clusterSettings() *desired.Cluster {
+	data, _ := fs.ReadFile(f.Fleet, desired.ClusterFile)
+	parsed, _ := desired.ParseCluster(data)
+	return cmp.Or(parsed, &desired.Cluster{})
+}
+
 // reportLogins reports each registry of the imported images for which only the Docker client has credentials.
 func (f *importedFleet) reportLogins() {
 	logins := readLogins(f.Getenv)
-	data, _ := fs.ReadFile(f.Fleet, desired.ClusterFile) // without a valid file, the cluster has no credentials
-	parsed, _ := desired.ParseCluster(data)
-	settings := cmp.Or(parsed, &desired.Cluster{})
+	settings := f.clusterSettings()
 	for _, d := range f.deployments {
 		for _, service := range d.services() {
 			named, err := imageref.ParseNormalizedNamed(service.Image)

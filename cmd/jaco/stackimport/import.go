@@ -215,7 +215,7 @@ func (f *importedFleet) result(all []*stack) (*Result, error) {
 		if replaced[first] = len(d.services()) == 0; replaced[first] {
 			continue
 		}
-		withoutBackup[first] = dataWithoutBackup(d)
+		withoutBackup[first] = dataWithoutBackup(d, f.clusterSettings())
 		for name, file := range d.out {
 			r.Files[path.Join("deployments", d.name, name)] = file
 		}

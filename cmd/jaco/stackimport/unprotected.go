@@ -2,7 +2,6 @@ package stackimport
 
 import (
 	"maps"
-	"os"
 	"slices"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -10,12 +9,14 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// backupKey turns on the backups of a volume or a bind mount.
+// backupKey configures the backups of a volume or a bind mount.
 const backupKey = "x-jaco-backup"
 
 // dataWithoutBackup returns the volumes and host paths to which a deployment writes, and which have no backup.
-func dataWithoutBackup(d *deployment) []string {
-	var noSharedPaths desired.Cluster
+func dataWithoutBackup(d *deployment, settings *desired.Cluster) []string {
+	if settings.HasBackupTarget() {
+		return nil
+	}
 	places := map[string]bool{}
 	for name := range d.override.Volumes {
 		if _, declared := d.model.Volumes[name]; !declared { // an unnamed volume
@@ -28,10 +29,8 @@ func dataWithoutBackup(d *deployment) []string {
 			case v.ReadOnly || v.Source == "":
 			case v.Type == types.VolumeTypeVolume && d.model.Volumes[v.Source].Extensions[backupKey] == nil:
 				places[v.Source] = true
-			case v.Type == types.VolumeTypeBind && v.Extensions[backupKey] == nil && noSharedPaths.MayHoldData(v.Source):
-				if info, err := os.Stat(v.Source); err != nil || info.IsDir() { // a single file cannot be backed up
-					places[v.Source] = true
-				}
+			case v.Type == types.VolumeTypeBind && v.Extensions[backupKey] == nil && settings.MayHoldData(v.Source):
+				places[v.Source] = true
 			}
 		}
 	}

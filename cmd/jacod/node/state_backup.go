@@ -65,6 +65,9 @@ func (k stateKeeper) Complete() bool {
 // Keys implements protection.ClusterState.
 func (k stateKeeper) Keys() cluster.Keyring { return k.member.state.Read().Meta().Keys }
 
+// Tokens implements protection.ClusterState.
+func (k stateKeeper) Tokens() []cluster.Token { return k.member.state.Read().Tokens() }
+
 // Save implements protection.ClusterState.
 func (k stateKeeper) Save(ctx context.Context, save func(directory string, gaps int) error) error {
 	return withDirectory(k.member.config.DataDir, "save", func(directory string) error {

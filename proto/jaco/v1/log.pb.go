@@ -6664,7 +6664,9 @@ type Backup struct {
 	// From format 10 on: the folder in the target that holds the newest backup.
 	Folder string `protobuf:"bytes,21,opt,name=folder,proto3" json:"folder,omitempty"`
 	// From format 14 on: set if a node has read the target since the last backup.
-	Listing       *BackupListing `protobuf:"bytes,22,opt,name=listing,proto3" json:"listing,omitempty"`
+	Listing *BackupListing `protobuf:"bytes,22,opt,name=listing,proto3" json:"listing,omitempty"`
+	// From format 19 on: how long the newest backup took to save, in seconds.
+	SaveSeconds   int64 `protobuf:"varint,23,opt,name=save_seconds,json=saveSeconds,proto3" json:"save_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6851,6 +6853,13 @@ func (x *Backup) GetListing() *BackupListing {
 		return x.Listing
 	}
 	return nil
+}
+
+func (x *Backup) GetSaveSeconds() int64 {
+	if x != nil {
+		return x.SaveSeconds
+	}
+	return 0
 }
 
 // BackupListing describes a node's attempt to list the backups of a volume.
@@ -8035,8 +8044,10 @@ type DeploymentStatus struct {
 	Downgraded []*KeptService `protobuf:"bytes,20,rep,name=downgraded,proto3" json:"downgraded,omitempty"`
 	// From format 18 on: why an old image did not start.
 	DowngradeFailure string `protobuf:"bytes,21,opt,name=downgrade_failure,json=downgradeFailure,proto3" json:"downgrade_failure,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// From format 19 on: the revision whose backups before its update may begin.
+	Pulled        []byte `protobuf:"bytes,22,opt,name=pulled,proto3" json:"pulled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
@@ -8214,6 +8225,13 @@ func (x *DeploymentStatus) GetDowngradeFailure() string {
 		return x.DowngradeFailure
 	}
 	return ""
+}
+
+func (x *DeploymentStatus) GetPulled() []byte {
+	if x != nil {
+		return x.Pulled
+	}
+	return nil
 }
 
 type Hold struct {
@@ -10229,7 +10247,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fReportBackup\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12'\n" +
-	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\x88\x06\n" +
+	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\xab\x06\n" +
 	"\x06Backup\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -10257,7 +10275,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x05place\x18\x13 \x01(\tR\x05place\x122\n" +
 	"\bwarnings\x18\x14 \x03(\v2\x16.jaco.v1.BackupWarningR\bwarnings\x12\x16\n" +
 	"\x06folder\x18\x15 \x01(\tR\x06folder\x120\n" +
-	"\alisting\x18\x16 \x01(\v2\x16.jaco.v1.BackupListingR\alisting\"\xbc\x01\n" +
+	"\alisting\x18\x16 \x01(\v2\x16.jaco.v1.BackupListingR\alisting\x12!\n" +
+	"\fsave_seconds\x18\x17 \x01(\x03R\vsaveSeconds\"\xbc\x01\n" +
 	"\rBackupListing\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x16\n" +
@@ -10368,7 +10387,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\xc3\x06\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\xdb\x06\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -10395,7 +10414,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"downgraded\x18\x14 \x03(\v2\x14.jaco.v1.KeptServiceR\n" +
 	"downgraded\x12+\n" +
-	"\x11downgrade_failure\x18\x15 \x01(\tR\x10downgradeFailure\"u\n" +
+	"\x11downgrade_failure\x18\x15 \x01(\tR\x10downgradeFailure\x12\x16\n" +
+	"\x06pulled\x18\x16 \x01(\fR\x06pulled\"u\n" +
 	"\x04Hold\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\fR\brevision\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12!\n" +

@@ -10,7 +10,7 @@ services:
     deploy: {replicas: 2}
     volumes: [each:/each, restored:/restored, together:/together]
 volumes:
-  one: {x-jaco-backup: {to: main}}
+  one: {x-jaco-backup: {database: oracle}}
   two: {x-jaco-backup: {schedule: "1 2 3 4 5", verify: {check: "true"}}}
   three: {x-jaco-backup: {schedule: "1 2 * * *", dump: {command: dump}}}
   four: {x-jaco-backup: {schedule: "1 2 * * *", verify: {restore: load}, keep: {daily: 0}, unknown: 1}}

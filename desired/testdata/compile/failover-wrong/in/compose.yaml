@@ -11,7 +11,7 @@ services:
     deploy: {replicas: 2}
     volumes: [each:/each]
 volumes:
-  one: {x-jaco-failover: restore}
+  one: {x-jaco-failover: restore, x-jaco-backup: none}
   two: {x-jaco-backup: {schedule: "1 2 * * *"}, x-jaco-failover: true}
   three: {x-jaco-backup: {schedule: "1 2 * * *"}, x-jaco-failover: {after: 3m}}
   four: {x-jaco-backup: {schedule: "1 2 * * *"}, x-jaco-failover: {max_age: 0s, restore: latest}}

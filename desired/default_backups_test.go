@@ -1,0 +1,102 @@
+package desired
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+)
+
+const defaultsCompose = `
+services:
+  db: {image: postgres, volumes: ["db:/var/lib/postgresql/data"]}
+  web:
+    image: web
+    volumes:
+      - uploads:/uploads
+      - cache:/cache
+      - nightly:/nightly
+      - memory:/memory
+      - nfs:/nfs
+      - /srv/files:/files
+      - /srv/config:/config:ro
+      - /mnt/shared/a:/shared
+      - /mnt/nas:/nas
+      - /var/run/docker.sock:/docker.sock
+      - {type: bind, source: /srv/thumbs, target: /thumbs, x-jaco-backup: none}
+  worker: {image: web, volumes: ["/srv/files:/files", "/srv/thumbs:/thumbs"]}
+  shards: {image: web, deploy: {replicas: 2}, volumes: ["shard:/data"]}
+volumes:
+  db:
+  uploads:
+  shard:
+  cache: {x-jaco-backup: none}
+  nightly: {x-jaco-backup: {schedule: "15 3 * * *"}}
+  memory: {driver_opts: {type: tmpfs, device: tmpfs}}
+  nfs: {driver_opts: {type: nfs, device: ":/export"}}
+`
+
+func savedNowhereElse(string) bool { return false }
+
+func describeBackups(d *Deployment) string {
+	var all []string
+	for _, v := range d.BackedUp() {
+		b := v.Backup
+		all = append(all, fmt.Sprintf("%s %q pause=%t %s", v.Name, b.Schedule.Cron, b.Pause, b.Database))
+	}
+	slices.Sort(all)
+	return strings.Join(all, "\n")
+}
+
+func TestDefaultBackups(t *testing.T) {
+	d, err := CompileWith(fstest.MapFS{"compose.yaml": {Data: []byte(defaultsCompose)}}, "shop", "deployments/shop",
+		Options{Ungated: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings, err := ParseCluster([]byte("backup: {targets: {nas: {path: /mnt/nas/jaco}}}\nshared_paths: [/mnt/shared]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const written = `nightly "15 3 * * *" pause=true `
+	const want = `db "0 * * * *" pause=false PostgreSQL
+host-srv-files "0 * * * *" pause=true 
+` + written + `
+uploads "0 * * * *" pause=true `
+	with := d.WithDefaultBackups(settings, savedNowhereElse)
+	if got := describeBackups(with); got != want {
+		t.Errorf("with a target:\n%s\nwant:\n%s", got, want)
+	}
+	staging := *d
+	staging.Folder = "shop"
+	staging.Name = "shop-staging"
+	for name, other := range map[string]*Deployment{
+		"the original":       d,
+		"without the target": with.WithDefaultBackups(&Cluster{}, savedNowhereElse),
+		"in staging":         staging.WithDefaultBackups(settings, savedNowhereElse),
+	} {
+		if got := describeBackups(other); got != written {
+			t.Errorf("%s:\n%s", name, got)
+		}
+	}
+
+	noon := time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
+	if next := with.Volume("db").Backup.Schedule.Next(noon); next.Sub(noon) != time.Hour {
+		t.Errorf("the backup after noon is at %s", next)
+	}
+	if next := settings.Backup.WithDefaults(nil).Cluster.Schedule.Next(noon); next.Sub(noon) != 30*time.Minute {
+		t.Errorf("the backup of the state after noon is at %s", next)
+	}
+}
+
+func TestStateBackupCanBeTurnedOff(t *testing.T) {
+	settings, err := ParseCluster([]byte("backup: {targets: {nas: {path: /nas}}, cluster: none}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b := settings.Backup.WithDefaults([]string{"key"}); b.Cluster != nil || b.RecoveryKeys != nil {
+		t.Errorf("got %+v", b)
+	}
+}
