@@ -196,10 +196,13 @@ func TestMountedFileIsReported(t *testing.T) {
 	}
 	mounts := []desired.Mount{{Kind: desired.BindMount, Source: "/srv/settings.php"}}
 	wiki := &desired.Deployment{Services: []desired.Service{{Name: "web", Container: desired.Container{Mounts: mounts}}}}
-	c.check(t.Context(), &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"wiki": {Desired: wiki}}},
-		state.Read())
-	if paths := state.Read().HostPaths(); len(paths) != 1 || paths[0].Content != cluster.PathFilled || !paths[0].IsFile {
-		t.Errorf("the records are %+v", paths)
+	for _, want := range []cluster.PathContent{cluster.PathFilled, cluster.PathEmpty} {
+		c.check(t.Context(), &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"wiki": {Desired: wiki}}},
+			state.Read())
+		if paths := state.Read().HostPaths(); len(paths) != 1 || paths[0].Content != want || !paths[0].IsFile {
+			t.Errorf("the records are %+v", paths)
+		}
+		c.inspect = func(context.Context, string) cluster.PathContent { return cluster.PathEmpty }
 	}
 }
 

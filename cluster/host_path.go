@@ -18,7 +18,7 @@ type HostPath struct {
 	Path string
 	// Content is the result of the node's last check, or "" before the first check.
 	Content PathContent
-	// IsFile is true if that check found a regular file with content.
+	// IsFile is true if the last check that found content found a regular file.
 	IsFile bool
 	// Claim is the number of the newest claim that the node had verified at that check. It is 0 if
 	// another machine may have taken the node's name since.

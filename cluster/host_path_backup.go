@@ -37,6 +37,20 @@ func BackupSource(all []Volume, paths []HostPath, deployment string, v *desired.
 	return &Volume{Node: h.Node, DockerName: v.EngineName(deployment), State: VolumePresent, HasData: true}
 }
 
+// HasNothingToBackUp reports whether v is a host path that never had data: a socket, pipe or device, or an empty path
+// without backups.
+func (s *Snapshot) HasNothingToBackUp(deployment string, v *desired.Volume) bool {
+	if v.HostPath == nil {
+		return false
+	}
+	live := LivePath(s.HostPaths(), deployment, v.HostPath)
+	if live == nil || live.Missing {
+		return false
+	}
+	record, _ := s.Backup(deployment, v.Name)
+	return len(record.Listed()) == 0 && (live.Content == PathSpecial || live.Content == PathEmpty)
+}
+
 // holdsPathOf reports whether a backup's name and Docker name belong to a host path to which the
 // deployment writes on a node.
 func (t *applier) holdsPathOf(node, engine string, name DataName) bool {

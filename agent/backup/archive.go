@@ -85,7 +85,8 @@ type LockedRepository struct {
 
 // Contents is the input of a backup: a stream if Stream is set, otherwise a local directory.
 type Contents struct {
-	// Directory may also be a regular file. The backup then holds only that file, under the name FileName.
+	// Directory may also be a regular file. The backup then holds only that file, under the name FileName. With
+	// Stream, Directory is optional, and only names the disk that a path target must not share.
 	Directory string
 	FileName  string
 	Stream    io.Reader

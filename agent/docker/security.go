@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/docker/guard"
 	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
 // securityFeatures are the engine's security settings that affect mounts.
@@ -107,6 +108,14 @@ func (e *Engine) connect(ctx context.Context, grant *guard.Grant, id, name strin
 	return translate(err)
 }
 
+// The engine refuses an exec in a paused container, so a dump or hook waits for the end of a backup's pause.
+const (
+	execPauseTimeout  = 10 * time.Second
+	execPauseInterval = 100 * time.Millisecond
+)
+
+func isPausedError(err error) bool { return err != nil && strings.Contains(err.Error(), "is paused") }
+
 // createExec checks an exec request against the privileges, sends it, and returns the exec's ID.
 // WatchExecs does not report the exec.
 func (e *Engine) createExec(ctx context.Context, id string, options client.ExecCreateOptions, privileges []string) (string, error) {
@@ -114,6 +123,12 @@ func (e *Engine) createExec(ctx context.Context, id string, options client.ExecC
 		return "", err
 	}
 	made, err := e.api().ExecCreate(ctx, id, options)
+	for end := time.Now().Add(execPauseTimeout); isPausedError(err) && time.Now().Before(end); {
+		if !wait.Sleep(ctx, execPauseInterval) {
+			return "", ctx.Err()
+		}
+		made, err = e.api().ExecCreate(ctx, id, options)
+	}
 	if err != nil {
 		return "", translate(err)
 	}

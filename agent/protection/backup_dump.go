@@ -23,7 +23,8 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backup.Run, contents bac
 	}
 	id := ""
 	for _, c := range all {
-		if c.Status == engine.StatusRunning && c.Labels[engine.LabelCluster] == k.cfg.Cluster &&
+		runs := c.Status == engine.StatusRunning || c.Status == engine.StatusPaused // another backup may have paused it
+		if runs && c.Labels[engine.LabelCluster] == k.cfg.Cluster &&
 			c.Labels[engine.LabelDeployment] == r.Name.Deployment && c.Labels[engine.LabelService] == plan.Service {
 			id = c.ID
 		}
@@ -51,6 +52,7 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backup.Run, contents bac
 	d.PipeReader, d.writer = io.Pipe()
 	defer func() { _ = d.Close() }() // cannot fail
 	contents.Stream = d
+	contents.Directory, _ = k.Data.VolumePath(ctx, r.DockerName) // a host path, or a driver, has no such directory
 	k.checker.markSaving(ctx, r.DockerName)
 	return k.Archive.Save(ctx, r.Target, r.Name, contents)
 }

@@ -102,6 +102,6 @@ func (k *backupKeeper) startLastPassesLocked(ctx context.Context, in *backup.Inp
 
 // hasNoWriter reports whether no running container can write to a run's data.
 func (k *backupKeeper) hasNoWriter(ctx context.Context, r *backup.Run) bool {
-	writers, err := k.runningWriters(ctx, r)
+	writers, err := k.liveWriters(ctx, r)
 	return err == nil && len(writers) == 0
 }

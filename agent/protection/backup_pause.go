@@ -81,14 +81,20 @@ func (k *backupKeeper) unpause(ctx context.Context, containers []engine.Containe
 	group.Wait()
 }
 
-// runningWriters returns the running containers that can write to the data of any run.
+// runningWriters is like liveWriters, but omits the paused containers.
 func (k *backupKeeper) runningWriters(ctx context.Context, runs ...*backup.Run) ([]engine.Container, error) {
+	writers, err := k.liveWriters(ctx, runs...)
+	return slices.DeleteFunc(writers, func(c engine.Container) bool { return c.Status == engine.StatusPaused }), err
+}
+
+// liveWriters returns the running and paused containers that can write to the data of any run.
+func (k *backupKeeper) liveWriters(ctx context.Context, runs ...*backup.Run) ([]engine.Container, error) {
 	all, err := engine.Call(ctx, k.cfg.CallTimeout, k.Engine.ListAll)
 	if err != nil {
 		return nil, fmt.Errorf("list the containers that use the volume: %w", err)
 	}
 	return slices.DeleteFunc(all, func(c engine.Container) bool {
-		writes := slices.ContainsFunc(runs, func(r *backup.Run) bool { return k.writesTo(&c, r) })
-		return c.Status != engine.StatusRunning || !writes
+		isLive := c.Status == engine.StatusRunning || c.Status == engine.StatusPaused
+		return !isLive || !slices.ContainsFunc(runs, func(r *backup.Run) bool { return k.writesTo(&c, r) })
 	}), nil
 }

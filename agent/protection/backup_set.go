@@ -36,7 +36,7 @@ func (k *backupKeeper) saveFiles(ctx context.Context, r *backup.Run, contents ba
 		return backup.Info{}, err
 	}
 	defer release()
-	contents.WritersStopped = contents.WritersStopped || r.Volume.Backup.Pause
+	contents.WritersStopped = r.IsLastPass
 	return withRepair(contents, func(contents backup.Contents) (backup.Info, error) {
 		k.checker.markSaving(ctx, r.DockerName)
 		return k.Archive.Save(ctx, r.Target, r.Name, contents)

@@ -35,7 +35,7 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backup.Run, saved *
 	}
 	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
 	defer cancel()
-	writers, err := k.runningWriters(ctx, r)
+	writers, err := k.liveWriters(ctx, r)
 	if err != nil || len(writers) == 0 {
 		return nil
 	}

@@ -15,8 +15,9 @@ type Backup struct {
 	Volume     string `json:"volume"`
 	// HostPath is set if a host path is backed up under the name Volume.
 	HostPath string     `json:"host_path,omitempty"`
-	Node     string     `json:"node"`   // the node with the copy that services use, or ""
-	Target   string     `json:"target"` // the name in cluster.yaml
+	File     bool       `json:"file,omitempty"` // the host path is a single file; see FileAdvice
+	Node     string     `json:"node"`           // the node with the copy that services use, or ""
+	Target   string     `json:"target"`         // the name in cluster.yaml
 	Schedule string     `json:"schedule"`
 	Next     *time.Time `json:"next"`
 	// BeganAt and EndedAt describe the last run, successful or not; null before the first.
@@ -48,6 +49,14 @@ type Backup struct {
 
 // Label is like Unprotected.Label.
 func (s *Backup) Label() string { return Unprotected{Volume: s.Volume, HostPath: s.HostPath}.Label() }
+
+// FileAdvice describes how to restore a single file, which a volume cannot replace. It takes the deployment's display
+// name.
+func (s *Backup) FileAdvice(deployment string) string {
+	return "a volume cannot replace a single file; extract it with `jaco bootstrap restore files " +
+		ShellQuote(deployment+s.Label()) + " --target FILE --to DIR`, and copy it to its node " +
+		"(docs/data/host-paths.md#mounted-files)"
+}
 
 // OtherWarnings returns the warnings that State and Reason do not already report.
 func (s *Backup) OtherWarnings() []cluster.BackupWarning {

@@ -171,14 +171,16 @@ func rankOf(conditions ...bool) (rank int) {
 
 // BackupVolumes returns the volumes to back up when a git tag requests a backup of the deployment.
 // An error explains how to fix the problem.
-func (v *View) BackupVolumes(deployment string) ([]string, error) {
+func (v *View) BackupVolumes(s *cluster.Snapshot, deployment string) ([]string, error) {
 	a := v.Deployments[deployment]
 	if a == nil || a.Desired == nil {
 		return nil, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", v.DisplayName(deployment))
 	}
 	var names []string
 	for _, volume := range a.Desired.BackedUp() {
-		names = append(names, volume.Name)
+		if !s.HasNothingToBackUp(deployment, volume) {
+			names = append(names, volume.Name)
+		}
 	}
 	if len(names) == 0 {
 		return nil, fmt.Errorf("deployment %s has no data that is backed up: see jaco status backups, then push a new tag", v.DisplayName(deployment))

@@ -109,6 +109,19 @@ var figures = []figure{
 	// 2 GiB, in 32 parts.
 	{name: "backup-vs-restic", directory: "agent/archive", ours: "Save", unit: "ns/part", against: "ns/part-restic", scale: 1e-6, want: 1, times: 32},
 	{name: "restore-vs-restic", directory: "agent/archive", ours: "Restore", unit: "ns/part", against: "ns/part-restic", scale: 1e-6, want: 1, times: 32},
+	{
+		name: "release-with-backup", directory: "tests/bench/backups", ours: "Release", budget: 5, unit: "s-more",
+		scale: 1, want: 1, suite: true, times: 1, once: true, parts: []string{"s/release", "s/release-0.8.0"},
+	},
+	{
+		name: "release-with-backup-vs-0.8.0", directory: "tests/bench/backups", ours: "Release", unit: "s/release",
+		against: "s/release-0.8.0", scale: 1, want: 2, suite: true, times: 1, once: true, aim: true,
+	},
+	// The benchmark fails if a request does.
+	{
+		name: "wait-during-backup", directory: "tests/bench/backups", ours: "Wait", budget: 1, unit: "s-longest-wait",
+		scale: 1, want: 1, suite: true, times: 1, once: true, parts: []string{"answered"},
+	},
 	// A million files, in parts of 10,000, are backed up twice, restored, compared and deleted.
 	{name: "backup-memory", directory: "agent/archive", ours: "Memory", budget: 300, unit: "MiB", scale: 1, want: 1, times: 100, once: true},
 	// 90% of the throughput equals 1.11 times the time.

@@ -120,6 +120,8 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 	lost := b.Lost
 	v := lostVolume{label: d.DisplayName() + "/" + b.Volume, deployment: d, edit: composeedit.Volume{Name: b.Volume, Value: lost.Restore, Remove: lost.Remove}}
 	switch kept := slices.DeleteFunc(slices.Clone(lost.Remove), composeedit.Removable); {
+	case b.File:
+		v.problem = b.FileAdvice(d.DisplayName())
 	case d.Sync == status.AxisAwaitingApproval: // the change may rename the volume, or remove it
 		v.problem = "a change of this deployment is not in force yet, and may reveal newer backups; approve or confirm it first, as jaco status shows"
 	case lost.LaterCopy != "":

@@ -157,6 +157,10 @@ func printRestoreCommand(out io.Writer, c *status.Cluster, b *status.Backup) {
 	if b.Deployment == cluster.StateBackup || len(b.Entries) == 0 {
 		return
 	}
+	if b.File {
+		fmt.Fprintf(out, "\nTo restore %s: %s\n", label, terminal.Sanitize(b.FileAdvice(c.DisplayName(b.Deployment))))
+		return
+	}
 	if len(b.Kept) >= cluster.MaxKeptBackups {
 		fmt.Fprintf(out, "\nOnly some older backups of %s are listed. A time without seconds selects the newest stored "+
 			"backup up to that minute.\n", label)
@@ -275,7 +279,7 @@ func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Back
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	printBackupAdvice(out, c, unprotected)
+	printBackupAdvice(out, unprotected)
 	for i := range volumes {
 		b := &volumes[i]
 		for _, w := range b.OtherWarnings() {

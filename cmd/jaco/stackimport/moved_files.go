@@ -64,7 +64,7 @@ func (d *deployment) moveFile(service string, v *types.ServiceVolumeConfig) bool
 		if f.isSecret {
 			how = "encrypts it"
 		}
-		d.todoOncef("%s stays on this node, and a single file cannot be backed up; unless its service changes it, "+
+		d.todoOncef("%s stays on this node, and keeps its service there; unless its service changes it, "+
 			"import the stack with --move-files, which %s into the repository", v.Source, how)
 		return false
 	case !f.isSecret:

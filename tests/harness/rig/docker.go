@@ -138,9 +138,27 @@ type Container struct {
 	Ports  []struct{ PrivatePort, PublicPort int }
 }
 
+// backupPauseTimeout is how long a test waits for a backup to unpause a container.
+const backupPauseTimeout = 6 * time.Second
+
+// repeatWhilePaused calls try until it no longer finds a paused container, or until backupPauseTimeout.
+func repeatWhilePaused(ctx context.Context, try func() (isPaused bool)) {
+	for end := time.Now().Add(backupPauseTimeout); try() && time.Now().Before(end) && ctx.Err() == nil; {
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
 // Containers lists the containers, running or not, that have all the given labels. Each label has
-// the form "name" or "name=value".
-func (d *Docker) Containers(ctx context.Context, labels ...string) ([]Container, error) {
+// the form "name" or "name=value". It waits for the end of a backup's pause.
+func (d *Docker) Containers(ctx context.Context, labels ...string) (list []Container, err error) {
+	repeatWhilePaused(ctx, func() bool {
+		list, err = d.listContainers(ctx, labels)
+		return slices.ContainsFunc(list, func(c Container) bool { return c.State == "paused" })
+	})
+	return list, err
+}
+
+func (d *Docker) listContainers(ctx context.Context, labels []string) ([]Container, error) {
 	filter, err := json.Marshal(map[string][]string{"label": labels})
 	if err != nil {
 		return nil, fmt.Errorf("encode filter: %w", err)

@@ -14,7 +14,12 @@ import (
 func (d *Docker) Exec(ctx context.Context, container string, command ...string) (string, error) {
 	var made struct{ ID string }
 	in := map[string]any{"AttachStdout": true, "AttachStderr": true, "Cmd": command}
-	if err := d.Do(ctx, http.MethodPost, "/containers/"+url.PathEscape(container)+"/exec", in, &made); err != nil {
+	var err error
+	repeatWhilePaused(ctx, func() bool {
+		err = d.Do(ctx, http.MethodPost, "/containers/"+url.PathEscape(container)+"/exec", in, &made)
+		return err != nil && strings.Contains(err.Error(), "is paused")
+	})
+	if err != nil {
 		return "", err
 	}
 	data, err := d.send(ctx, http.MethodPost, "/exec/"+made.ID+"/start", "application/json", strings.NewReader(`{"Detach":false,"Tty":false}`))
