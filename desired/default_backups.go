@@ -58,22 +58,41 @@ func (d *Deployment) IsProduction() bool {
 	return !d.IsPreview() && (d.Folder == "" || d.Folder == d.Name)
 }
 
+// BackupContext holds the inputs of WithDefaultBackups that a deployment's files do not have.
+type BackupContext struct {
+	Cluster *Cluster
+	// SavedElsewhere lists the Docker volumes whose backups another deployment decides.
+	SavedElsewhere []string
+	Unnamed        []UnnamedVolume // of this deployment
+}
+
+// AssumedTarget returns the context in which a command can edit a deployment without reading cluster.yaml.
+func AssumedTarget(unnamed []UnnamedVolume) BackupContext {
+	return BackupContext{Cluster: &Cluster{Backup: &Backup{Targets: make([]BackupTarget, 1)}}, Unnamed: unnamed}
+}
+
+// MayBackUp reports whether a volume of d is backed up if the cluster has a target.
+func (d *Deployment) MayBackUp(v *Volume) bool {
+	return v.Backup != nil || d.IsProduction() && !v.NoBackup
+}
+
 // WithDefaultBackups returns d with the default backup for each volume and writable host path of production that has no
 // x-jaco-backup, if the cluster has a target. It replaces the result of an earlier call, and returns d itself if there is
-// nothing to change. The function isSavedElsewhere reports whether another deployment decides about a Docker volume.
-func (d *Deployment) WithDefaultBackups(c *Cluster, isSavedElsewhere func(dockerName string) bool) *Deployment {
+// nothing to change.
+func (d *Deployment) WithDefaultBackups(in BackupContext) *Deployment {
 	if d == nil {
 		return nil
 	}
 	hadDefaults := slices.ContainsFunc(d.BackedUp(), hasImplicitBackup)
-	getsDefaults := c.HasBackupTarget() && d.IsProduction()
+	getsDefaults := in.Cluster.HasBackupTarget() && d.IsProduction()
 	if !hadDefaults && !getsDefaults {
 		return d
 	}
 	out := d.withoutDefaultBackups()
 	if getsDefaults {
-		out.addVolumeBackups(c, isSavedElsewhere)
-		out.addPathBackups(c)
+		out.addVolumeBackups(in)
+		out.addPathBackups(in.Cluster)
+		out.addUnnamedBackups(in.Unnamed)
 	}
 	if !hadDefaults && !slices.ContainsFunc(out.BackedUp(), hasImplicitBackup) {
 		return d
@@ -93,6 +112,7 @@ func (d *Deployment) withoutDefaultBackups() *Deployment {
 	out := *d
 	out.Volumes = slices.Clone(d.Volumes)
 	out.Services = slices.Clone(d.Services)
+	out.UnnamedBackups = nil
 	for i := range out.Volumes {
 		if v := &out.Volumes[i]; hasImplicitBackup(v) {
 			v.Backup = nil
@@ -105,9 +125,10 @@ func (d *Deployment) withoutDefaultBackups() *Deployment {
 	return &out
 }
 
-func (d *Deployment) addVolumeBackups(c *Cluster, isSavedElsewhere func(dockerName string) bool) {
+func (d *Deployment) addVolumeBackups(in BackupContext) {
 	for i := range d.Volumes {
-		if v := &d.Volumes[i]; d.needsDefaultBackup(v, c) && !isSavedElsewhere(v.EngineName(d.Name)) {
+		v := &d.Volumes[i]
+		if d.needsDefaultBackup(v, in.Cluster) && !slices.Contains(in.SavedElsewhere, v.EngineName(d.Name)) {
 			d.setDefaultBackup(v)
 		}
 	}
@@ -149,7 +170,7 @@ func (d *Deployment) needsDefaultBackup(v *Volume, c *Cluster) bool {
 // hasCopyPerReplica reports whether the replicas of a service each have separate data in a volume.
 func (d *Deployment) hasCopyPerReplica(v *Volume) bool {
 	return !v.Shared && slices.ContainsFunc(d.Services, func(s Service) bool {
-		return (s.Mode == Global || s.Replicas > 1) && slices.ContainsFunc(s.Container.Mounts, v.IsMountedBy)
+		return s.hasSeveralReplicas() && slices.ContainsFunc(s.Container.Mounts, v.IsMountedBy)
 	})
 }
 

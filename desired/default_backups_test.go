@@ -11,12 +11,13 @@ import (
 
 const defaultsCompose = `
 services:
-  db: {image: postgres, volumes: ["db:/var/lib/postgresql/data"]}
+  db: {image: postgres, environment: {POSTGRES_PASSWORD: a}, volumes: ["db:/var/lib/postgresql/data"]}
   web:
     image: web
     volumes:
       - uploads:/uploads
       - cache:/cache
+      - pages:/pages
       - nightly:/nightly
       - memory:/memory
       - nfs:/nfs
@@ -32,13 +33,12 @@ volumes:
   db:
   uploads:
   shard:
+  pages: {external: true, name: jaco_wiki_pages}
   cache: {x-jaco-backup: none}
   nightly: {x-jaco-backup: {schedule: "15 3 * * *"}}
   memory: {driver_opts: {type: tmpfs, device: tmpfs}}
   nfs: {driver_opts: {type: nfs, device: ":/export"}}
 `
-
-func savedNowhereElse(string) bool { return false }
 
 func describeBackups(d *Deployment) string {
 	var all []string
@@ -64,8 +64,14 @@ func TestDefaultBackups(t *testing.T) {
 	const want = `db "0 * * * *" pause=false PostgreSQL
 host-srv-files "0 * * * *" pause=true 
 ` + written + `
-uploads "0 * * * *" pause=true `
-	with := d.WithDefaultBackups(settings, savedNowhereElse)
+uploads "0 * * * *" pause=true 
+worker.1_0a "0 * * * *" pause=true `
+	in := BackupContext{Cluster: settings, SavedElsewhere: []string{"jaco_wiki_pages"}, Unnamed: []UnnamedVolume{
+		{Name: "worker.1_0a", Service: "worker", Target: "/queue"},
+		{Name: "web.1_0b", Service: "web", Target: "/uploads"},
+		{Name: "shards.1_0c", Service: "shards", Target: "/index"},
+	}}
+	with := d.WithDefaultBackups(in)
 	if got := describeBackups(with); got != want {
 		t.Errorf("with a target:\n%s\nwant:\n%s", got, want)
 	}
@@ -74,8 +80,8 @@ uploads "0 * * * *" pause=true `
 	staging.Name = "shop-staging"
 	for name, other := range map[string]*Deployment{
 		"the original":       d,
-		"without the target": with.WithDefaultBackups(&Cluster{}, savedNowhereElse),
-		"in staging":         staging.WithDefaultBackups(settings, savedNowhereElse),
+		"without the target": with.WithDefaultBackups(BackupContext{Cluster: &Cluster{}}),
+		"in staging":         staging.WithDefaultBackups(in),
 	} {
 		if got := describeBackups(other); got != written {
 			t.Errorf("%s:\n%s", name, got)

@@ -64,6 +64,9 @@ func (d *Deployment) BackedUp() []*Volume {
 			all = append(all, &d.Services[i].PathBackups[j])
 		}
 	}
+	for i := range d.UnnamedBackups {
+		all = append(all, &d.UnnamedBackups[i])
+	}
 	return all
 }
 

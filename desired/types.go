@@ -47,6 +47,8 @@ type Deployment struct {
 	Services []Service // sorted by name
 	Networks []Network // sorted by name; only those that a service uses
 	Volumes  []Volume  // sorted by name; only those that a service uses
+	// UnnamedBackups holds the backups of unnamed volumes; see WithDefaultBackups. Only Name, Backup and Unnamed are set.
+	UnnamedBackups []Volume `json:",omitempty"`
 	// Routes are the ingress routes, sorted by domain, path and port.
 	Routes []Route `json:",omitempty"`
 	// RouteSecrets are the user-supplied certificates of the routes, sorted by name.
@@ -556,4 +558,6 @@ type Volume struct {
 	// HostPath is set only in Service.PathBackups. No Docker volume exists then, and EngineName only
 	// labels the backups.
 	HostPath *BackedUpPath `json:",omitempty"`
+	// Unnamed is set only in Deployment.UnnamedBackups.
+	Unnamed *UnnamedVolume `json:",omitempty"`
 }

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
@@ -115,13 +116,25 @@ func (c *compilation) isOverrideFile(name string) bool {
 // For the backups of a host path, it also describes how the volume replaces the path.
 func (d *Deployment) VolumePlace(volume string) string {
 	f, v := d.VolumeFile(volume), d.Volume(volume)
-	if v == nil || v.HostPath == nil {
+	if v == nil || v.MountAdvice() == "" {
 		return f.Place(volume)
 	}
-	if d.Environment == "" {
-		f.Path = v.HostPath.File
+	if d.Environment == "" && v.HostPath != nil {
+		f.Path = cmp.Or(v.HostPath.File, f.Path)
 	}
-	return fmt.Sprintf("%s, and there give each mount of %s `type: volume` and `source: %s`", f.Place(volume), v.HostPath.Path, volume)
+	return f.Place(volume) + ", and there " + v.MountAdvice()
+}
+
+// MountAdvice returns how to mount a declared volume in place of a host path or an unnamed volume, as a restore requires.
+// It returns "" for a declared volume.
+func (v *Volume) MountAdvice() string {
+	switch {
+	case v.HostPath != nil:
+		return fmt.Sprintf("give each mount of %s `type: volume` and `source: %s`", v.HostPath.Path, v.Name)
+	case v.Unnamed != nil:
+		return fmt.Sprintf("give service %s the mount `%s:%s`", v.Unnamed.Service, v.Name, v.Unnamed.Target)
+	}
+	return ""
 }
 
 // Place describes the position of a volume's settings in the file, and how to create the file.

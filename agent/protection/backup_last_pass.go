@@ -2,13 +2,11 @@ package protection
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // The old replica keeps writing after the backup that an update waits for. A file backup therefore gets a last pass
@@ -55,9 +53,8 @@ func (k *backupKeeper) requestLastPasses(s *Start) (passes []*lastPass) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for name, pass := range k.lastPasses {
-		writes := func(m desired.Mount) bool { return pass.run.Volume.IsMountedBy(m) && !m.ReadOnly }
 		isUpdate := name.Deployment == s.Replica.Deployment && pass.run.Precedes(s.Replica.Revision, s.Service)
-		if isUpdate && slices.ContainsFunc(s.Service.Container.Mounts, writes) {
+		if isUpdate && pass.run.Volume.IsWrittenBy(s.Service) {
 			pass.isWanted = true
 			passes = append(passes, pass)
 			wait.Wake(k.wake)

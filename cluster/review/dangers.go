@@ -164,11 +164,6 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 	return list
 }
 
-// hasBackups reports whether a volume is backed up if the cluster has a target.
-func hasBackups(d *desired.Deployment, v *desired.Volume) bool {
-	return v.Backup != nil || d.IsProduction() && !v.NoBackup
-}
-
 // volumeDangers lists the dangerous changes of one volume of the old revision.
 func volumeDangers(before, after *desired.Deployment, name string) (list []string) {
 	was, v := before.Volume(name), after.Volume(name)
@@ -189,7 +184,7 @@ func volumeDangers(before, after *desired.Deployment, name string) (list []strin
 		list = append(list, fmt.Sprintf("volume %s uses the copy on node %s, which may hold other data (x-jaco-home); "+
 			"if another copy is live, its services restart and no longer see its writes", name, v.Home))
 	}
-	if hasBackups(before, was) && !hasBackups(after, v) {
+	if before.MayBackUp(was) && !after.MayBackUp(v) {
 		list = append(list, fmt.Sprintf("volume %s is no longer backed up", name))
 	}
 	if v.Prune && !was.Prune {

@@ -14,10 +14,13 @@ type Backup struct {
 	Deployment string `json:"deployment"`
 	Volume     string `json:"volume"`
 	// HostPath is set if a host path is backed up under the name Volume.
-	HostPath string     `json:"host_path,omitempty"`
-	File     bool       `json:"file,omitempty"` // the host path is a single file; see FileAdvice
-	Node     string     `json:"node"`           // the node with the copy that services use, or ""
-	Target   string     `json:"target"`         // the name in cluster.yaml
+	HostPath string `json:"host_path,omitempty"`
+	File     bool   `json:"file,omitempty"` // the host path is a single file; see FileAdvice
+	// Service and Path are the owner and the mount point of an unnamed volume.
+	Service  string     `json:"service,omitempty"`
+	Path     string     `json:"path,omitempty"`
+	Node     string     `json:"node"`   // the node with the copy that services use, or ""
+	Target   string     `json:"target"` // the name in cluster.yaml
 	Schedule string     `json:"schedule"`
 	Next     *time.Time `json:"next"`
 	// BeganAt and EndedAt describe the last run, successful or not; null before the first.

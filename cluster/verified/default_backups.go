@@ -1,9 +1,12 @@
 package verified
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -20,19 +23,48 @@ func (v *View) WithDefaultBackups(recoveryKeys []string) *View {
 	out.Deployments = make(map[string]*Accepted, len(v.Deployments))
 	savers := v.volumeSavers()
 	for name, a := range v.Deployments {
-		isSavedElsewhere := func(dockerName string) bool { return savers[dockerName] != "" && savers[dockerName] != name }
-		out.Deployments[name] = a.withDefaultBackups(&v.Cluster, isSavedElsewhere)
+		in := desired.BackupContext{Cluster: &v.Cluster, Unnamed: v.Unnamed[name]}
+		for d := range a.Revisions() {
+			for i := range d.Volumes {
+				if dockerName := d.Volumes[i].EngineName(name); cmp.Or(savers[dockerName], name) != name {
+					in.SavedElsewhere = append(in.SavedElsewhere, dockerName)
+				}
+			}
+		}
+		out.Deployments[name] = a.withDefaultBackups(in)
 	}
 	return &out
 }
 
+// UnnamedVolumes returns the value of View.Unnamed. A false record can cause only a backup of the named deployment's own
+// volume, because the Docker name must have the deployment's prefix.
+func UnnamedVolumes(records []cluster.Volume) map[string][]desired.UnnamedVolume {
+	var all map[string][]desired.UnnamedVolume
+	for i := range records {
+		record := &records[i]
+		if !record.Unnamed() || !record.PinsService() || record.Slot != 1 {
+			continue
+		}
+		name, isOwn := strings.CutPrefix(desired.VolumeFrom(record.DockerName), record.Deployment+"/")
+		u := desired.UnnamedVolume{Name: name, Service: record.Service, Target: record.Target}
+		if !isOwn || slices.Contains(all[record.Deployment], u) {
+			continue
+		}
+		if all == nil {
+			all = map[string][]desired.UnnamedVolume{}
+		}
+		all[record.Deployment] = append(all[record.Deployment], u)
+	}
+	return all
+}
+
 // withDefaultBackups applies the defaults to a revision and to the earlier revisions. The receiver may be nil.
-func (a *Accepted) withDefaultBackups(c *desired.Cluster, isSavedElsewhere func(string) bool) *Accepted {
+func (a *Accepted) withDefaultBackups(in desired.BackupContext) *Accepted {
 	if a == nil {
 		return nil
 	}
-	d := a.Desired.WithDefaultBackups(c, isSavedElsewhere)
-	previous := a.Previous.withDefaultBackups(c, isSavedElsewhere)
+	d := a.Desired.WithDefaultBackups(in)
+	previous := a.Previous.withDefaultBackups(in)
 	if d == a.Desired && previous == a.Previous {
 		return a
 	}

@@ -1,6 +1,7 @@
 package verified
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -93,10 +94,10 @@ func manualStep(instruction string) []Remedy {
 func (r Remedy) Edit(d *desired.Deployment, volume string, set []Setting, remove []string) Remedy {
 	file := d.VolumeFile(volume)
 	r.File, r.Volume, r.Overlay, r.Files, r.Set = file.Path, volume, file.Overlay, file.Files, slices.Clone(set)
-	if v := d.Volume(volume); v != nil && v.HostPath != nil {
-		r.Note = cluster.JoinReasons(fmt.Sprintf("there, also give each mount of %s `type: volume` and `source: %s`", v.HostPath.Path, volume), r.Note)
-		if d.Environment == "" {
-			r.File = v.HostPath.File
+	if v := d.Volume(volume); v != nil && v.MountAdvice() != "" {
+		r.Note = cluster.JoinReasons("there, also "+v.MountAdvice(), r.Note)
+		if d.Environment == "" && v.HostPath != nil {
+			r.File = cmp.Or(v.HostPath.File, r.File)
 		}
 	}
 	if first := d.SettingsFile().Path; d.Environment == "" && r.File != first && slices.ContainsFunc(set, isTakeOver) {

@@ -348,7 +348,7 @@ func (v *Verifier) followLog(ctx context.Context, snapshot *claimLog) error {
 	if err := v.reconsider(snapshot); err != nil {
 		return err
 	}
-	if view := v.View(); withoutReplaced(view, v.config.State.Read(), v.config.Now) != view { // a hold has ended without a claim
+	if isOutdated(v.View(), v.config.State.Read(), v.config.Now) {
 		if err := v.publish(v.Record(), nil); err != nil {
 			return err
 		}

@@ -3,7 +3,9 @@ package verifier
 import (
 	"fmt"
 	"reflect"
+	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -64,6 +66,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.viewOutdated(view, &record)
 	blockRollbacksAfterTakeOver(view)
 	blockRollbacksToLostPorts(view)
+	view.Unnamed = unnamedVolumes(view, v.config.State.Read())
 	view = view.WithDefaultBackups(defaultRecoveryKeys(v.config.Objects, &record))
 	view = withoutReplaced(view, v.config.State.Read(), v.config.Now)
 	v.mu.Lock()
@@ -72,6 +75,21 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.mu.Unlock()
 	v.changed.Broadcast()
 	return nil
+}
+
+// unnamedVolumes returns the value of View.Unnamed.
+func unnamedVolumes(view *verified.View, s *cluster.Snapshot) map[string][]desired.UnnamedVolume {
+	if view == nil || !view.Cluster.HasBackupTarget() {
+		return nil
+	}
+	return verified.UnnamedVolumes(s.Volumes())
+}
+
+// isOutdated reports whether the state has changed a view without a claim: a hold has ended, or an unnamed volume
+// has been created or removed.
+func isOutdated(view *verified.View, s *cluster.Snapshot, now func() time.Time) bool {
+	hasNewVolumes := view != nil && !reflect.DeepEqual(view.Unnamed, unnamedVolumes(view, s))
+	return hasNewVolumes || withoutReplaced(view, s, now) != view
 }
 
 // trustVersionForgotten returns the value of View.TrustVersionForgotten. The result only selects advice, so a policy that

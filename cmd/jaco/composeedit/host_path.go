@@ -13,6 +13,18 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
+// declare mounts a declared volume in place of a host path or an unnamed volume.
+func (d *document) declare(before *desired.Deployment, v *desired.Volume) {
+	if v.HostPath != nil {
+		d.replacePath(before, v.HostPath.Path, v.Name)
+		return
+	}
+	d.mapping(d.mapping(d.root, "volumes"), v.Name)
+	mount := d.mount(d.service(before.Service(v.Unnamed.Service)), desired.Mount{Target: v.Unnamed.Target})
+	d.set(mount, "type", scalar("volume"))
+	d.set(mount, "source", scalar(v.Name))
+}
+
 // replacePath mounts a volume in place of each mount of a host path, and declares the volume. A mount that the file
 // lacks is added, and then overrides the mount of an earlier file.
 func (d *document) replacePath(before *desired.Deployment, hostPath, volume string) {
@@ -96,27 +108,30 @@ func keepsBackups(after *desired.Deployment, was *desired.Volume) bool {
 	})
 }
 
-// replacePaths returns the files in which volumes have replaced the host paths among r.Volumes. It edits the
-// last compose file, because its mounts win.
+// replacePaths returns the files in which volumes have replaced the host paths and unnamed volumes among
+// r.Volumes. It edits the last compose file, because its mounts win.
 func (r *Restore) replacePaths(files Files) (Files, error) {
-	before, err := r.compile(files)
+	before, err := r.compileWithBackups(files)
 	if err != nil {
 		return nil, err
 	}
 	files = maps.Clone(files)
 	for _, change := range r.Volumes {
 		v := before.Volume(change.Name)
-		if v == nil || v.HostPath == nil {
+		if v == nil || v.MountAdvice() == "" {
 			continue
 		}
 		file, err := r.lastFile(files)
 		if err != nil {
 			return nil, err
 		}
-		if files[file], err = edit(files[file], func(d *document) { d.replacePath(before, v.HostPath.Path, v.Name) }); err != nil {
+		if files[file], err = edit(files[file], func(d *document) { d.declare(before, v) }); err != nil {
 			return nil, fmt.Errorf("edit %s: %w", path.Join(r.Prefix, file), err)
 		}
-		if after, err := r.compile(files); err != nil || !keepsBackups(after, v) {
+		if v.HostPath == nil {
+			continue
+		}
+		if after, err := r.compileWithBackups(files); err != nil || !keepsBackups(after, v) {
 			return nil, errors.Join(fmt.Errorf("cannot replace every mount of host path %s, or of a path inside it, with the volume %s", v.HostPath.Path, v.Name), err)
 		}
 	}

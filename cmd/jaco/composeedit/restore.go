@@ -26,6 +26,8 @@ type Restore struct {
 	Prefix      string // the deployment's folder in the repository
 	Environment string // "" for a deployment without environments
 	Volumes     []Volume
+	// Unnamed lists the deployment's unnamed volumes that have backups.
+	Unnamed []desired.UnnamedVolume
 }
 
 // Volume describes the changes to one volume.
@@ -77,9 +79,16 @@ func GoneNodeSettings(v *desired.Volume, isGone func(node string) bool) (setting
 	return settings
 }
 
-// Declared returns a volume, or a host path with backups, as the files declare it.
-func (r *Restore) Declared(files Files, name string) (*desired.Volume, error) {
+// compileWithBackups is like compile, but Deployment.Volume also finds the host paths and the unnamed volumes that are
+// backed up by default.
+func (r *Restore) compileWithBackups(files Files) (*desired.Deployment, error) {
 	d, err := r.compile(files)
+	return d.WithDefaultBackups(desired.AssumedTarget(r.Unnamed)), err
+}
+
+// Declared returns a volume, or a host path or unnamed volume with backups, as the files declare it.
+func (r *Restore) Declared(files Files, name string) (*desired.Volume, error) {
+	d, err := r.compileWithBackups(files)
 	if err != nil {
 		return nil, err
 	}

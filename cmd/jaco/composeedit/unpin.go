@@ -17,7 +17,7 @@ import (
 // For an unnamed volume, pass its service instead of a volume.
 func (r *Restore) Unpin(files Files, volume, service string,
 	isGone func(node string) bool) (_ Files, unpinned []string, err error) {
-	d, err := r.compile(files)
+	d, err := r.compileWithBackups(files)
 	if err != nil {
 		return files, nil, err
 	}
@@ -25,7 +25,8 @@ func (r *Restore) Unpin(files Files, volume, service string,
 	pins := pinRemover{r, files, isGone}
 	for i := range d.Services {
 		s := &d.Services[i]
-		mountsVolume := d.Volume(volume) != nil && slices.ContainsFunc(s.Container.Mounts, d.Volume(volume).IsMountedBy)
+		v := d.Volume(volume)
+		mountsVolume := v != nil && (v.IsWrittenBy(s) || slices.ContainsFunc(s.Container.Mounts, v.IsMountedBy))
 		isUser := mountsVolume || s.Name == service
 		if !isUser || !pins.isPinned(s) {
 			continue

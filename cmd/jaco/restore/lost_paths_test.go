@@ -50,6 +50,38 @@ func TestLostHostPaths(t *testing.T) {
 	}
 }
 
+// TestLostDataWithDefaultBackups restores a host path and an unnamed volume, which no line of the files backs up.
+func TestLostDataWithDefaultBackups(t *testing.T) {
+	lost := &status.LostVolume{
+		Listed: true, Restore: `{backup: "2026-12-19T03:15"}`, BackupAt: new(time.Time), Verification: cluster.VerifiedReadBack,
+	}
+	st := &status.Status{
+		Nodes: []status.Node{{Name: "n1"}}, Deployments: []status.Deployment{{Name: "shop"}},
+		Volumes: []status.Volume{{Deployment: "shop", Service: "db", Path: "/data", Engine: "jaco_shop_db.1_0123abcd", Node: "n2"}},
+		Backups: []status.Backup{
+			{Deployment: "shop", Volume: "host-srv-db", HostPath: "/srv/db", Lost: lost},
+			{Deployment: "shop", Volume: "db.1_0123abcd", Service: "db", Path: "/data", Lost: lost, Entries: make([]status.BackupEntry, 1)},
+		},
+	}
+	files := []dryrun.File{{
+		Path: "deployments/shop/compose.yaml", Mode: dryrun.Plain,
+		Data: []byte("services:\n  db:\n    image: db:1\n    volumes:\n      - /srv/db:/d\n"),
+	}}
+	drafts, err := worktree.Drafts(files, nil)
+	check(t, err)
+	volumes := findLostVolumes(st)
+	changes := editLostVolumes(st, &worktree.Tree{Files: files}, drafts, volumes)
+	if len(volumes) != 2 || len(changes) != 1 {
+		t.Fatalf("the lost volumes are %+v, with the changes %+v", volumes, changes)
+	}
+	edited := string(changes[0].Data)
+	for _, mount := range []string{"source: host-srv-db, target: /d", "source: db.1_0123abcd, target: /data"} {
+		if !strings.Contains(edited, mount) || strings.Count(edited, "x-jaco-restore") != 2 {
+			t.Errorf("want a restored volume with %q:\n%s", mount, edited)
+		}
+	}
+}
+
 func TestVolumesWithoutBackupLeaveTheLostNode(t *testing.T) {
 	st := &status.Status{
 		Nodes: []status.Node{{Name: "n1"}}, Deployments: []status.Deployment{{Name: "shop"}},

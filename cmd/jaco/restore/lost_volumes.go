@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -38,13 +39,17 @@ func findLostVolumes(st *status.Status) []lostVolume {
 		backedUp := map[string]bool{}
 		for j := range st.Backups {
 			if b := &st.Backups[j]; b.Deployment == d.Name {
+				if b.Service != "" && len(b.Entries) == 0 {
+					continue // an unnamed volume without backups can only be given up
+				}
 				if backedUp[b.Volume] = true; b.Lost != nil && !isBeingRestored(st, b) {
 					all = append(all, chooseRestore(d, b))
 				}
 			}
 		}
 		for name, copies := range missingVolumes(st, d.Name) {
-			if !backedUp[name] {
+			_, unnamed, _ := strings.Cut(desired.VolumeFrom(name), "/")
+			if !backedUp[name] && !backedUp[unnamed] {
 				all = append(all, withoutBackup(st, d, name, copies))
 			}
 		}
@@ -105,7 +110,7 @@ func withoutBackup(st *status.Status, d *status.Deployment, name string, copies 
 	if last.Name == "" {
 		v.service = last.Service
 		v.label = fmt.Sprintf("%s/%s.%d:%s", d.DisplayName(), last.Service, last.Slot, last.Path)
-		v.problem = "the volume has no name, and so no backup"
+		v.problem = "the unnamed volume has no backup"
 	}
 	_, environment := signing.SplitUnitName(st.Cluster.Environments, d.Name)
 	for _, c := range copies {
@@ -192,7 +197,7 @@ func editLostVolumes(st *status.Status, tree *worktree.Tree, drafts map[string]f
 
 // editDeployment restores volumes of one deployment, and stores its folder among the edited folders.
 func editDeployment(st *status.Status, tree *worktree.Tree, folders map[string]composeedit.Files, drafts map[string]fleet.Draft, volumes []*lostVolume) error {
-	r, err := newFolderRestore(drafts, volumes[0].deployment)
+	r, err := newFolderRestore(st, drafts, volumes[0].deployment)
 	if err != nil {
 		return err
 	}
@@ -221,12 +226,18 @@ func editDeployment(st *status.Status, tree *worktree.Tree, folders map[string]c
 }
 
 // newFolderRestore returns an empty edit of a deployment.
-func newFolderRestore(drafts map[string]fleet.Draft, d *status.Deployment) (*composeedit.Restore, error) {
+func newFolderRestore(st *status.Status, drafts map[string]fleet.Draft, d *status.Deployment) (*composeedit.Restore, error) {
 	draft, found := drafts[d.Name]
 	if !found {
 		return nil, fmt.Errorf("this clone has no deployment %s", d.DisplayName())
 	}
-	return &composeedit.Restore{Deployment: draft.Name, Prefix: draft.Path(), Environment: draft.Environment}, nil
+	edit := &composeedit.Restore{Deployment: draft.Name, Prefix: draft.Path(), Environment: draft.Environment}
+	for i := range st.Backups {
+		if b := &st.Backups[i]; b.Deployment == d.Name && b.Service != "" {
+			edit.Unnamed = append(edit.Unnamed, desired.UnnamedVolume{Name: b.Volume, Service: b.Service, Target: b.Path})
+		}
+	}
+	return edit, nil
 }
 
 // restoreEdit returns an edit that may change only the deployments whose volumes it restores.

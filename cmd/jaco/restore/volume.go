@@ -158,7 +158,7 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 	if err != nil {
 		return err
 	}
-	edit, err := newFolderRestore(drafts, r.deployment)
+	edit, err := newFolderRestore(r.status, drafts, r.deployment)
 	if err != nil {
 		return fmt.Errorf("cannot restore %s: %w", r.label(), err)
 	}

@@ -1,0 +1,42 @@
+package desired
+
+import "slices"
+
+// UnnamedVolume is a volume that an image's VOLUME, or a mount without a name, has created for a service. Only the
+// cluster's state lists these volumes, because the compiler does not read images.
+type UnnamedVolume struct {
+	// Name is the Docker name without the deployment's prefix. A declared volume of that name is the same volume.
+	Name    string
+	Service string
+	Target  string // in the container
+}
+
+// addUnnamedBackups adds the default backup of each unnamed volume that a service with one replica still mounts.
+func (d *Deployment) addUnnamedBackups(all []UnnamedVolume) {
+	for _, u := range all {
+		s := d.Service(u.Service)
+		if s == nil || s.Job || s.hasSeveralReplicas() {
+			continue
+		}
+		covers := func(m Mount) bool { return m.Target == u.Target && (m.Kind != VolumeMount || m.Volume != "") }
+		isDeclared := slices.ContainsFunc(d.Volumes, func(v Volume) bool {
+			return BaseVolume(v.EngineName(d.Name)) == defaultVolumeName(d.Name, u.Name)
+		})
+		if isDeclared || slices.ContainsFunc(s.Container.Mounts, covers) {
+			continue
+		}
+		v := Volume{Name: u.Name, Unnamed: &u}
+		d.setDefaultBackup(&v)
+		d.UnnamedBackups = append(d.UnnamedBackups, v)
+	}
+}
+
+func (s *Service) hasSeveralReplicas() bool { return s.Mode == Global || s.Replicas > 1 }
+
+// IsWrittenBy reports whether a service has write access to the volume, or to the host path that v stands for.
+func (v *Volume) IsWrittenBy(s *Service) bool {
+	if v.Unnamed != nil {
+		return s.Name == v.Unnamed.Service
+	}
+	return slices.ContainsFunc(s.Container.Mounts, func(m Mount) bool { return v.IsMountedBy(m) && !m.ReadOnly })
+}
