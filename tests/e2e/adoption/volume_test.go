@@ -122,7 +122,7 @@ func TestAdoptedVolume(t *testing.T) {
 	edit("s/external: true, //; s/, x-jaco-home: [a-z0-9-]+//; /^services:$/{N;/name: db/{N;N;d}}")
 	h.Run("git tag -s -m now backup/crm-prod/first && git push -q origin backup/crm-prod/first")
 	rig.Eventually(t, settleTime, "the move and the first backup", func(context.Context) (bool, string) {
-		backups := h.node.Status().Backups
+		backups := stage.DataBackups(h.node.Status())
 		return len(second.Containers()) == 1 && len(backups) == 1 && len(backups[0].Entries) > 0 && backups[0].Entries[0].Verification.Passed(), h.node.Jaco("status", "backups")
 	})
 	h.Settle(settleTime)

@@ -155,7 +155,7 @@ func TestComposeHost(t *testing.T) {
 
 	c.tag("backup/crm/1")
 	c.Eventually(settleTime, "a backup", func(st *status.Status) (bool, string) {
-		return len(st.Backups) == 1 && st.Backups[0].ProvedAt != nil, fmt.Sprintf("%+v", st.Backups)
+		return stage.HasVerifiedBackup(st), fmt.Sprintf("%+v", st.Backups)
 	})
 	c.Check(os.WriteFile(dataFile(t, c.Cluster, "crm"), []byte("a mistake"), 0o600))
 	command := strings.Fields(c.find(`jaco (bootstrap restore volume .*)`, node.Jaco("status", "backups", "crm")))

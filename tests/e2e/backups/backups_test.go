@@ -106,7 +106,7 @@ type backups struct {
 func (b *backups) eventually(t *testing.T, volume, desc string, holds func(*status.Backup) bool) (all []status.Backup) {
 	t.Helper()
 	b.EventuallyAny(settleTime, desc, func(st *status.Status) (bool, string) {
-		all = st.Backups
+		all = stage.DataBackups(st)
 		good := len(all) == 2
 		for i := range all {
 			if volume == "" || volume == all[i].Deployment+"/"+all[i].Volume {

@@ -82,7 +82,7 @@ func TestBackupsOnDemand(t *testing.T) {
 	if slices.Equal(web(), old) {
 		t.Error("web was not updated after the backup succeeded")
 	}
-	if got := c.Any().Status().Backups; len(got) != 1 || len(got[0].Kept) != 2 {
+	if got := stage.DataBackups(c.Any().Status()); len(got) != 1 || len(got[0].Kept) != 2 {
 		t.Errorf("want both backups kept despite keep.last: 1, got %+v", got)
 	}
 	if out := c.Any().Jaco("status", "backup-requests"); !strings.Contains(out, tag) || !strings.Contains(out, "before update "+fixed[:12]) {

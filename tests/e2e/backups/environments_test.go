@@ -42,7 +42,7 @@ rules:
 	c.Check(c.Repo.Push(t.Context(), "refs/tags/backup/shop@prod/1"))
 	c.Converge()
 	c.Eventually(settleTime, "a backup", func(st *status.Status) (bool, string) {
-		return len(st.Backups) == 1 && st.Backups[0].ProvedAt != nil, fmt.Sprintf("%+v", st.Backups)
+		return stage.HasVerifiedBackup(st), fmt.Sprintf("%+v", st.Backups)
 	})
 
 	const file = "deployments/shop/env/staging/compose.yaml"

@@ -48,8 +48,8 @@ func TestFailover(t *testing.T) {
 	var backup status.Backup
 	rows := time.Now()
 	c.EventuallyAny(settleTime, "a backup that contains rows", func(st *status.Status) (bool, string) {
-		if len(st.Backups) == 1 {
-			backup = st.Backups[0]
+		if all := stage.DataBackups(st); len(all) == 1 {
+			backup = all[0]
 		}
 		return backup.SavedAt != nil && backup.SavedAt.After(rows.Add(time.Second)) && backup.State == status.BackupOK, fmt.Sprintf("%+v", st.Backups)
 	})

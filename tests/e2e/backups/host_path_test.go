@@ -60,7 +60,7 @@ func TestHostPath(t *testing.T) {
 	before := b.path(t)
 	deploy("type: bind, source: "+first+backup, "")
 	c.Eventually(settleTime, "a verified backup", func(st *status.Status) (bool, string) {
-		return len(st.Backups) == 1 && st.Backups[0].ProvedAt != nil, fmt.Sprintf("%+v", st.Backups)
+		return stage.HasVerifiedBackup(st), fmt.Sprintf("%+v", st.Backups)
 	})
 	if b.path(t) != before {
 		t.Error("adding the backup has restarted the service")

@@ -64,8 +64,8 @@ func (s *story) awaitBackup() (backup status.Backup) {
 	s.t.Helper()
 	now := time.Now()
 	s.EventuallyAny(settleTime, "a verified backup", func(st *status.Status) (bool, string) {
-		if len(st.Backups) == 1 {
-			backup = st.Backups[0]
+		if all := stage.DataBackups(st); len(all) == 1 {
+			backup = all[0]
 		}
 		return backup.ProvedAt != nil && backup.ProvedAt.After(now), fmt.Sprintf("%+v", st.Backups)
 	})

@@ -33,7 +33,7 @@ volumes:
 	c.Check(c.Repo.Push(t.Context(), "refs/tags/"+tag))
 	c.Converge()
 	c.Eventually(settleTime, "a verified backup", func(st *status.Status) (bool, string) {
-		return len(st.Backups) == 1 && st.Backups[0].ProvedAt != nil, fmt.Sprintf("%+v", st.Backups)
+		return stage.HasVerifiedBackup(st), fmt.Sprintf("%+v", st.Backups)
 	})
 	b.put(t, "written later")
 

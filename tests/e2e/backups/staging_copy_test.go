@@ -57,7 +57,7 @@ func TestCopyDumpToStaging(t *testing.T) {
 	st := c.Any().Status()
 	values := strings.NewReplacer(
 		"0123456789abcdef", st.Cluster.ID,
-		"2026-12-19T03:15", st.Backups[0].Entries[0].At.UTC().Format("2006-01-02T15:04"),
+		"2026-12-19T03:15", stage.DataBackups(st)[0].Entries[0].At.UTC().Format("2006-01-02T15:04"),
 	)
 	c.Check(c.Repo.Write(map[string]string{block[1]: values.Replace(block[2])}))
 	run(stage.SectionCommands(t, page, "Copy production data to staging")...)
@@ -68,7 +68,7 @@ func TestCopyDumpToStaging(t *testing.T) {
 	if _, now := c.RunningContainer("shop", "db"); now != production {
 		t.Error("production has restarted")
 	}
-	if all := c.Any().Status().Backups; len(all) != 1 || all[0].Deployment != "shop" {
+	if all := stage.DataBackups(c.Any().Status()); len(all) != 1 || all[0].Deployment != "shop" {
 		t.Errorf("want only production's backups, got %+v", all)
 	}
 }

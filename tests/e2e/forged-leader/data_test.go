@@ -107,8 +107,8 @@ func newDataTrial(t *testing.T) *dataTrial {
 	check(t, s.Repo.Push(t.Context(), "refs/tags/"+tag))
 	s.Converge()
 	s.Eventually(settleTimeout, "a verified backup and three voters", func(st *status.Status) (bool, string) {
-		if len(st.Backups) == 1 && st.Backups[0].ProvedAt != nil {
-			s.backup = *st.Backups[0].ProvedAt
+		if stage.HasVerifiedBackup(st) {
+			s.backup = *stage.DataBackups(st)[0].ProvedAt
 		}
 		return !s.backup.IsZero() && st.Cluster.Voters == 3, fmt.Sprintf("%+v\n%s", st.Backups, stage.Summary(st))
 	})
