@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/rig/gotest"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
@@ -21,7 +24,10 @@ func TestRestoreMariaDBTable(t *testing.T) {
 	sql(`CREATE DATABASE app; CREATE USER app@localhost IDENTIFIED BY 'a b'; GRANT ALL ON app.* TO app@localhost; USE app;
 		CREATE TABLE products (id int PRIMARY KEY, price int); CREATE TABLE products_sold (id int);
 		CREATE TABLE orders (product int REFERENCES products (id)); INSERT INTO products VALUES (1, 10), (2, 20)`)
-	run("mkdir out && echo 'a b' > password && MYSQL_PWD='a b' mariadb-dump --single-transaction --no-tablespaces -u app app > out/data.dump")
+	sql("CREATE DATABASE blog; CREATE TABLE blog.products AS SELECT 1 AS id")
+	script := backup.DumpCommand(&desired.VolumeBackup{Database: desired.MariaDB}).Args[2]
+	run("mkdir out && echo 'a b' > password && MARIADB_ROOT_USER=$(id -un) sh -c " + status.ShellQuote(script) +
+		" > out/data.dump")
 	sql("USE app; INSERT INTO orders VALUES (1); INSERT INTO products_sold VALUES (7)")
 
 	restore := stage.SectionCommands(t, "docs/data/restore.md", "Restore one MariaDB table")[0]

@@ -36,9 +36,7 @@ volumes:
     %s
     x-jaco-backup:
       schedule: "0 0 29 2 *"
-      dump: {command: [pg_dump, -h, 127.0.0.1, -U, postgres, -Fc, postgres]}
-      verify:
-        restore: [pg_restore, -h, 127.0.0.1, -U, postgres, -d, postgres, --clean, --if-exists, --exit-on-error]
+      database: postgres
 `, clients, version, restore)
 }
 

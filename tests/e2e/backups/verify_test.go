@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -141,14 +140,10 @@ func TestVerification(t *testing.T) {
 	})
 }
 
-// documentedBackup matches the settings of the database in "Set up backups".
-var documentedBackup = regexp.MustCompile(`(?s) +dump:\n.*?does not exist[^\n]*\n`)
-
-// TestDocumentedVerification uses the example in docs/data/backups.md for a database whose init.sql creates its table.
-// A second volume omits the example's --clean, and status must show why its verification fails.
-func TestDocumentedVerification(t *testing.T) {
+// TestInitScript dumps a database whose init.sql creates its table. The built-in dump must pass. The user's commands
+// of a second volume load over that table, and status must show why their verification fails.
+func TestInitScript(t *testing.T) {
 	stage.Full(t)
-	settings := documentedBackup.FindString(string(rig.Must[[]byte](t)(os.ReadFile("../../../docs/data/backups.md"))))
 	compose := func(settings string) string {
 		return `services:
   db:
@@ -170,14 +165,14 @@ configs:
 volumes:
   data:
     x-jaco-backup:
-         schedule: "* * * * *"
-` + settings
+      schedule: "* * * * *"
+      ` + settings + "\n"
 	}
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Images: []rig.Image{postgresWithInit(t)}})
 	c.Deploy(map[string]string{
 		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {local: true, path: %s}\n", filepath.Join(t.TempDir(), "nas")),
-		stage.Path("shop"): compose(settings),
-		stage.Path("old"):  compose(strings.Replace(settings, "--clean --if-exists ", "", 1)),
+		stage.Path("shop"): compose("database: postgres"),
+		stage.Path("old"):  compose("dump: {command: [pg_dump, -Fc, app]}\n      verify: {restore: [pg_restore, -d, app]}"),
 	})
 	c.EventuallyAny(2*settleTime, "one verification to pass and one to fail with its output", func(st *status.Status) (bool, string) {
 		table := c.Any().Jaco("status", "backups")

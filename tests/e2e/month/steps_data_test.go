@@ -176,6 +176,9 @@ func runTableRecipe(m *month, table, backupFlag string) {
 		"-U app -d app", "-h 127.0.0.1 -U postgres -d postgres", "--to ~/out", "--to ~/out "+backupFlag)
 	for _, heading := range []string{"Extract one file", "Restore one table"} {
 		for _, line := range stage.SectionCommands(m.t, "docs/data/restore.md", heading) {
+			if strings.HasPrefix(line, "awk ") { // the shop has its own dump command
+				line = stage.SectionCommands(m.t, "docs/data/restore.md", "Copy a table from pg_dump -Fc")[0]
+			}
 			m.mustPrint(fmt.Sprintf("export DOCKER_HOST=%s db=%s; %s", node.Engine.Host(), id, placeholders.Replace(line)), "")
 		}
 	}

@@ -37,9 +37,9 @@ services:
     <<: *common
     image: mariadb:1
     command: [sh, /mariadb.sh]
-    environment: {MARIADB_USER: %[1]s, MARIADB_PASSWORD: %[2]s, MARIADB_DATABASE: app}
+    environment: {MARIADB_USER: %[1]s, MARIADB_PASSWORD: %[2]s, MARIADB_DATABASE: app, MARIADB_ROOT_PASSWORD: root}
     volumes: ["mariadb:/var/lib/mysql"]
-    healthcheck: {test: [CMD, mariadb, -u, root, -e, SELECT 1], interval: 2s, start_period: 3m}
+    healthcheck: {test: [CMD, mariadb, -u, root, -proot, -e, SELECT 1], interval: 2s, start_period: 3m}
   cache:
     <<: *common
     init: true
@@ -87,9 +87,10 @@ func databaseImages(t *testing.T) []rig.Image {
 	return []rig.Image{image, mariadb}
 }
 
-func newDatabases(t *testing.T) *databases {
+// newDatabases starts a server whose only backup setting is a target.
+func newDatabases(t *testing.T, images []rig.Image) *databases {
 	c := stage.NewCluster(t, stage.ClusterConfig{
-		Nodes: 1, Transport: stage.HTTP, Images: databaseImages(t),
+		Nodes: 1, Transport: stage.HTTP, Images: images,
 		Daemon: func(_ *rig.Node, config *rig.DaemonConfig) { config.Settings["name"] = "n1" },
 	})
 	d := &databases{
@@ -99,7 +100,7 @@ func newDatabases(t *testing.T) *databases {
 	d.owner.Write(map[string]string{
 		"target.yaml": "path: " + filepath.Join(t.TempDir(), "nas") + "\n",
 	})
-	d.owner.Run(`echo "backup: {targets: {nas: {local: true, $(cat ~/target.yaml)}}, cluster: {schedule: '* * * * *'}}" > cluster.yaml`)
+	d.owner.Run(`echo "backup: {targets: {nas: {local: true, $(cat ~/target.yaml)}}}" > cluster.yaml`)
 	return d
 }
 
@@ -123,7 +124,12 @@ func (d *databases) push() {
 // exec runs a shell command in the container of a service.
 func (d *databases) exec(service, command string) string {
 	d.t.Helper()
-	node, id := d.RunningContainer("shop", service)
+	return d.execIn("shop", service, command)
+}
+
+func (d *databases) execIn(deployment, service, command string) string {
+	d.t.Helper()
+	node, id := d.RunningContainer(deployment, service)
 	return strings.TrimSpace(rig.Must[string](d.t)(node.Engine.Exec(d.t.Context(), id, "sh", "-c", command)))
 }
 
@@ -141,7 +147,7 @@ func (d *databases) query(service, statement string) string {
 func (d *databases) administer(postgres, mariadb string) {
 	d.t.Helper()
 	d.exec("postgres", "psql -U $POSTGRES_USER app -c "+status.ShellQuote(postgres))
-	d.exec("mariadb", "mariadb -u root -e "+status.ShellQuote(mariadb))
+	d.exec("mariadb", "mariadb -u root -proot -e "+status.ShellQuote(mariadb))
 }
 
 func (d *databases) insert(count int) {
@@ -176,18 +182,51 @@ func (d *databases) backUp() map[string]time.Time {
 	return times
 }
 
-// addRecipes gives each volume its recipe from the manual. Status must print the same lines.
-func (d *databases) addRecipes() {
+// pasteRecipes gives each volume the dump commands from the manual of version 0.8.0.
+func (d *databases) pasteRecipes() {
 	d.t.Helper()
-	advice := strings.Join(strings.Fields(d.owner.Run("jaco status backups")), " ")
-	page := string(rig.Must[[]byte](d.t)(os.ReadFile("../../../docs/data/backups.md")))
-	for volume, pattern := range map[string]string{"postgres": `(?s)data:\n(.*?does not exist[^\n]*)\n`,
-		"mariadb": `(?s)mariadb:\n(.*?)\n` + "```"} {
-		d.settings[volume] = regexp.MustCompile(pattern).FindStringSubmatch(page)[1]
-		if recipe := strings.Join(strings.Fields(d.settings[volume]), " "); !strings.Contains(advice, recipe) {
-			d.t.Errorf("status does not print the recipe for %s: %s", volume, advice)
-		}
+	for _, volume := range []string{"postgres", "mariadb"} {
+		text := string(rig.Must[[]byte](d.t)(os.ReadFile("testdata/" + volume + "-0.8.0.yaml")))
+		d.settings[volume] = strings.ReplaceAll("\n"+text, "\n", "\n    ")
 	}
+}
+
+// restore restores both volumes in one commit, together with any other edits in the clone.
+func (d *databases) restore(backups map[string]time.Time) {
+	d.t.Helper()
+	command := func(volume string) string {
+		at := backups[volume].UTC().Format("2006-01-02T15:04:05")
+		return "jaco bootstrap restore volume shop/" + volume + " --backup " + at
+	}
+	d.owner.Run(command("postgres"))
+	d.owner.Run(command("mariadb") + " --sign --yes")
+}
+
+// awaitStateBackup waits for a backup of the cluster's state that started after the given time.
+func (d *databases) awaitStateBackup(since time.Time) {
+	d.t.Helper()
+	d.EventuallyAny(2*patience, "a backup of the state", func(st *status.Status) (bool, string) {
+		isNew := func(b status.Backup) bool {
+			return b.Deployment == "cluster" && b.SavedAt != nil && b.SavedAt.After(since)
+		}
+		return slices.ContainsFunc(st.Backups, isNew), fmt.Sprintf("%+v", st.Backups)
+	})
+}
+
+// loseServer powers off the only server. On a new server, it recovers the cluster with a person's key, and then the
+// volumes. It returns the output of the command that lists the lost volumes.
+func (d *databases) loseServer(key *rig.Key, clone *rig.Repo, target string) string {
+	d.t.Helper()
+	lost := d.Any()
+	d.owner = d.NewShell(d.t, d.AddDaemon(), key, clone)
+	d.Check(lost.Node.PowerOff(d.t.Context()))
+	d.owner.Write(map[string]string{"target.yaml": target + "\n"})
+	d.owner.Run("echo restore | " + stage.SectionCommands(d.t, "docs/operate/disaster-recovery.md", "All nodes are lost")[0])
+	steps, _ := d.owner.Try("jaco bootstrap restore volumes")
+	d.t.Log(steps)
+	d.runSteps(steps)
+	d.owner.Run("jaco status --wait")
+	return steps
 }
 
 // restoreAfterRelease pushes a release. It then undoes the release and restores both volumes in one commit, as the
@@ -196,13 +235,8 @@ func (d *databases) restoreAfterRelease(backups map[string]time.Time) {
 	d.t.Helper()
 	d.owner.Run("sed -i s/infinity/1d/ " + stage.Path("shop"))
 	d.push()
-	restore := func(volume string) string {
-		at := backups[volume].UTC().Format("2006-01-02T15:04:05")
-		return "jaco bootstrap restore volume shop/" + volume + " --backup " + at
-	}
 	d.owner.Run("git revert --no-commit HEAD")
-	d.owner.Run(restore("postgres"))
-	d.owner.Run(restore("mariadb") + " --sign --yes")
+	d.restore(backups)
 	if left := d.owner.Run("git status --porcelain && git grep -c infinity origin/main"); !strings.HasPrefix(left, "origin/") {
 		d.t.Errorf("the clone has edits left:\n%s", left)
 	}
@@ -217,121 +251,4 @@ func (d *databases) runSteps(output string) {
 		d.owner.Run(command)
 	}
 	d.owner.Run(stage.SignCommand(d.t, output) + " --yes")
-}
-
-// TestRecipes takes the manual's backup recipes through rotations, a restore, a change of the only root signer, and
-// the loss of the cluster.
-func TestRecipes(t *testing.T) {
-	stage.Full(t)
-	d := newDatabases(t)
-	d.deploy()
-	d.addRecipes()
-	d.owner.Run("jaco status cluster --patch | git apply")
-	d.deploy()
-	for _, service := range []string{"postgres", "mariadb"} {
-		d.query(service, "CREATE TABLE orders (id int); CREATE VIEW open_orders AS SELECT * FROM orders")
-	}
-	d.query("postgres", "CREATE POLICY own ON orders TO app USING (true); GRANT SELECT ON orders TO pg_monitor")
-	d.insert(100)
-	older := d.backUp()
-
-	d.administer("ALTER ROLE app PASSWORD 'second'", "ALTER USER app IDENTIFIED BY 'second'")
-	d.password = "second"
-	d.deploy()
-	d.insert(50)
-	d.backUp()
-	d.wantRows("after the first rotation", 150)
-
-	d.administer("CREATE ROLE app_2 LOGIN IN ROLE app PASSWORD 'third'; ALTER ROLE app_2 SET role = app",
-		"ALTER USER app IDENTIFIED VIA mysql_native_password USING PASSWORD('second') OR mysql_native_password USING PASSWORD('third');"+
-			"CREATE USER app_2 IDENTIFIED BY 'third'; GRANT ALL ON app.* TO app_2")
-	d.user = "app_2"
-	d.password = "third"
-	d.deploy()
-	d.administer("ALTER ROLE app PASSWORD NULL", "ALTER USER app IDENTIFIED BY 'third'")
-	d.backUp()
-	d.wantRows("after the second rotation", 150)
-
-	d.restoreAfterRelease(older)
-	d.wantRows("after the restore", 100)
-	if got := d.query("postgres", "SELECT has_table_privilege('pg_monitor', 'orders', 'SELECT')"); got != "t" {
-		t.Errorf("the restore has lost a grant: %s", got)
-	}
-
-	bob := d.NewKey("bob")
-	d.owner.Write(map[string]string{"bob.pub": bob.Public})
-	d.runSteps(d.owner.Run("jaco bootstrap signer add bob ~/bob.pub --root"))
-	d.owner.Run("jaco status --wait")
-	target := d.owner.Run("cat ~/target.yaml")
-	clone := d.Clone(bob)
-	d.owner = d.NewShell(t, d.Any(), bob, clone)
-	d.runSteps(d.owner.Run("jaco bootstrap signer remove alice"))
-	d.owner.Run("jaco audit review shop --sign --yes && jaco status --wait")
-	d.insert(25)
-	d.backUp()
-	since := time.Now()
-	d.EventuallyAny(2*patience, "a backup of the state", func(st *status.Status) (bool, string) {
-		isNew := func(b status.Backup) bool {
-			return b.Deployment == "cluster" && b.SavedAt != nil && b.SavedAt.After(since)
-		}
-		return slices.ContainsFunc(st.Backups, isNew), fmt.Sprintf("%+v", st.Backups)
-	})
-
-	lost := d.Any()
-	d.owner = d.NewShell(t, d.AddDaemon(), bob, clone)
-	d.Check(lost.Node.PowerOff(t.Context()))
-	d.owner.Write(map[string]string{"target.yaml": target + "\n"})
-	d.owner.Run("echo restore | " + stage.SectionCommands(t, "docs/operate/disaster-recovery.md", "All nodes are lost")[0])
-	steps, _ := d.owner.Try("jaco bootstrap restore volumes")
-	if t.Log(steps); !strings.Contains(steps, "shop/cache.1:/tmp") {
-		t.Error("the unnamed volume is not listed")
-	}
-	d.runSteps(steps)
-	d.owner.Run("jaco status --wait")
-	d.wantRows("after the recovery", 125)
-}
-
-// TestDumpBesideTheVolume mounts the volume at the parent of the path at which the server has an unnamed volume.
-func TestDumpBesideTheVolume(t *testing.T) {
-	stage.Full(t)
-	d := newDatabases(t)
-	d.postgresMounts = `"postgres:/var/lib/postgresql", /var/lib/postgresql/data`
-	d.deploy()
-	d.addRecipes()
-	d.deploy()
-	d.query("postgres", "CREATE TABLE orders AS SELECT generate_series(1, 1000)")
-	const failure = `loaded\s+into\s+/var/lib/postgresql/data`
-	if out, code := d.owner.Try("jaco audit review shop --backup --sign --yes"); code == 0 ||
-		!regexp.MustCompile(failure).MatchString(out) {
-		t.Errorf("the backup exits with %d:\n%s", code, out)
-	}
-
-	at := regexp.MustCompile(`shop/postgres +(\S+) (\d\d:\S+)`).FindStringSubmatch(d.owner.Run("jaco status backups shop"))
-	d.settings["postgres"] += fmt.Sprintf("\n       x-jaco-restore: {backup: '%sT%s', exact: true}", at[1], at[2])
-	d.writeCompose()
-	out, code := d.owner.Try("git commit -qS -am Restore && git push -q && jaco status --wait")
-	if code == 0 || !regexp.MustCompile(failure).MatchString(out) {
-		t.Errorf("the restore exits with %d:\n%s", code, out)
-	}
-	d.EventuallyAny(2*patience, "the database to run again", func(st *status.Status) (bool, string) {
-		return stage.FindService(st, "shop", "postgres").Healthy == 1, stage.Summary(st)
-	})
-	if got := d.query("postgres", "SELECT count(*) FROM orders"); got != "1000" {
-		t.Errorf("after the failed restore, the database has %s rows", got)
-	}
-}
-
-// TestDumpOfAnotherDatabase uses the recipe for an application that has created its own database.
-func TestDumpOfAnotherDatabase(t *testing.T) {
-	stage.Full(t)
-	d := newDatabases(t)
-	d.deploy()
-	d.addRecipes()
-	d.deploy()
-	d.query("postgres", "CREATE DATABASE shop_production")
-	d.owner.Run("git tag -s -m Backup backup/shop/1 && git push -q origin backup/shop/1")
-	d.EventuallyAny(2*patience, "the dump to fail, and name the database", func(*status.Status) (bool, string) {
-		out := d.owner.Run("jaco status backups shop")
-		return strings.Contains(out, "set POSTGRES_DB to one of: shop_production"), out
-	})
 }

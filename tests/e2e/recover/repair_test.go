@@ -80,9 +80,7 @@ func TestDamagedDatabase(t *testing.T) {
 	scripts := repairScripts(t)
 	copyVolume, repair, discardWAL := scripts[0], scripts[1], scripts[2]
 	addRows := stage.SectionCommands(t, "docs/data/restore.md", "Recover the writes since the backup")
-	d := newDatabases(t)
-	d.deploy()
-	d.addRecipes()
+	d := newDatabases(t, databaseImages(t))
 	d.deploy()
 	d.query("postgres", "CREATE TABLE orders (id int PRIMARY KEY)")
 	d.query("mariadb", "CREATE TABLE orders (id int)")

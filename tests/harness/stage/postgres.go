@@ -30,8 +30,10 @@ func Postgres(ctx context.Context, ref string) (rig.Image, error) {
 // shared files are in share.
 func PostgresFrom(ctx context.Context, ref, home, share string) (rig.Image, error) {
 	bin := filepath.Join(home, "bin")
-	// initdb needs a shell to run the server, and the manual's backup recipe needs grep.
-	programs, err := rig.SharedFiles(ctx, "/bin/sh", "/bin/grep", bin+"/postgres", bin+"/initdb", bin+"/pg_isready", bin+"/psql", bin+"/pg_dump", bin+"/pg_restore", home+"/lib/plpgsql.so", home+"/lib/dict_snowball.so")
+	// initdb needs a shell to run the server, and loading the output of pg_dump -Fc needs grep.
+	programs, err := rig.SharedFiles(ctx, "/bin/sh", "/bin/grep", bin+"/postgres", bin+"/initdb", bin+"/pg_isready",
+		bin+"/psql", bin+"/pg_dump", bin+"/pg_dumpall", bin+"/pg_restore",
+		home+"/lib/plpgsql.so", home+"/lib/dict_snowball.so")
 	if err != nil {
 		return rig.Image{}, err
 	}
