@@ -101,6 +101,8 @@ func TestMySQLRestoreReplacesEveryDatabase(t *testing.T) {
 			t.Error("two dumps of the same data differ")
 		}
 		old.wantNoLogin("MYSQL_ROOT_PASSWORD")
+		old.run(mysqlAs("root", "old"), "RENAME TABLE shop.users TO shop.people")
+		old.wantDumpFailure("newest")
 
 		for _, database := range []string{"shop", "staging"} {
 			s := m.start(t, "a new one", database, fmt.Sprintf(mysqlInit, "new", database))

@@ -90,6 +90,8 @@ func TestPostgresRestoreReplacesEveryDatabase(t *testing.T) {
 			t.Error("two dumps of the same data differ")
 		}
 		old.wantNoLogin("POSTGRES_PASSWORD")
+		old.run(psql("postgres"), "ALTER DATABASE app ALLOW_CONNECTIONS false")
+		old.wantDumpFailure("accepting connections")
 
 		s := p.start(t, "app", `it's "new"`, "app", fmt.Sprintf(postgresInit, "new"))
 		s.load(dump)

@@ -107,6 +107,14 @@ func (s *server) dump() string {
 	return out
 }
 
+func (s *server) wantDumpFailure(want string) {
+	s.t.Helper()
+	_, problems, status := s.tryCommand(DumpCommand(&desired.VolumeBackup{Database: s.kind}), "")
+	if status == 0 || !strings.Contains(problems, want) {
+		s.t.Errorf("the dump exits with %d, want a failure with %q:\n%s", status, want, problems)
+	}
+}
+
 // tryLoad loads a dump into a volume that has no command of its own.
 func (s *server) tryLoad(dump string) (stderr string, status int) {
 	s.t.Helper()

@@ -16,7 +16,11 @@ connect() {
 		--max-allowed-packet=1G "$@"
 }
 
-run_sql() { connect "$client" --batch --raw --skip-column-names --binary-mode "$@"; }
+# run_sql runs its standard input, and stops at the first error. It does not print the statement, which may have a hash.
+run_sql() {
+	[ "$client" = mysql ] || set -- --loose-skip-print-query-on-error "$@"
+	connect "$client" --batch --raw --skip-column-names --binary-mode "$@"
+}
 
 query() { printf '%s\n' "$1" | run_sql; }
 
@@ -105,8 +109,8 @@ load() {
 		databases=$databases$newline$main
 		old=$(identifier "$renamed" | sed 's/[].[\*^$/]/\\&/g')
 		new=$(identifier "$main" | sed 's/[\&/]/\\&/g')
-		rename="s/^\\(CREATE DATABASE [^\`]*\\)$old/\\1$new/; s/^USE $old;/USE $new;/; s/^ALTER DATABASE $old/ALTER DATABASE $new/"
-		rename="$rename; s/^\\(GRANT .* ON [A-Z ]*\\)$old\\./\\1$new./"
+		rename="s/^\\(CREATE DATABASE [^\`]*\\)$old/\\1$new/; s/^USE $old;/USE $new;/"
+		rename="$rename; s/^ALTER DATABASE $old/ALTER DATABASE $new/; s/^\\(GRANT .* ON [A-Z ]*\\)$old\\./\\1$new./"
 	fi
 	{
 		each_line drop_database "$databases"
