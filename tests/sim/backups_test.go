@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 const (
@@ -47,7 +49,13 @@ func (p *player) reachArchive(on bool) {
 func (p *player) backups() int {
 	p.archive.mu.Lock()
 	defer p.archive.mu.Unlock()
-	return len(p.archive.saved)
+	return len(p.archive.ofVolumesLocked())
+}
+
+// ofVolumesLocked returns the saved backups, without the backups of the cluster's state.
+func (a *archive) ofVolumesLocked() []savedBackup {
+	isOfState := func(b savedBackup) bool { return b.Name.Deployment == cluster.StateBackup }
+	return slices.DeleteFunc(slices.Clone(a.saved), isOfState)
 }
 
 // holder returns the machine that runs the database, or nil.
@@ -98,12 +106,13 @@ func (p *player) restore() {
 	// After a move, the old node may finish its backup last, so compare the starts. The value latest skips a backup whose
 	// verification has not finished.
 	var last time.Time
-	for _, b := range p.archive.saved {
+	saved := p.archive.ofVolumesLocked()
+	for _, b := range saved {
 		if wasVerified := !b.passedAt.IsZero() && !b.passedAt.After(requested); wasVerified && b.At.After(last) {
 			last = b.At
 		}
 	}
-	known := slices.ContainsFunc(p.archive.saved, func(b savedBackup) bool { return b.holds == began && !b.At.Before(last) })
+	known := slices.ContainsFunc(saved, func(b savedBackup) bool { return b.holds == began && !b.At.Before(last) })
 	p.archive.mu.Unlock()
 	if !known {
 		p.fail("the database was restored with %d writes, which does not match the newest backup", began)

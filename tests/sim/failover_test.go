@@ -207,7 +207,8 @@ func (f *failover) use(m *machine) {
 		if f.moved {
 			f.fail("the database failed over again, to %s, although no node was lost", m.name)
 		}
-		if newest := f.archive.saved[len(f.archive.saved)-1].holds; have != newest || have == 0 {
+		saved := f.archive.ofVolumesLocked()
+		if newest := saved[len(saved)-1].holds; have != newest || have == 0 {
 			f.fail("the database started on %s with %d writes, want the %d of the newest backup", m.name, have, newest)
 		}
 		f.moved, f.holder, f.restores, f.stored[shopVolume] = true, m, f.archive.restores, have
