@@ -279,7 +279,7 @@ func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Back
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	printBackupAdvice(out, volumes, unprotected)
+	printBackupAdvice(out, unprotected)
 	for i := range volumes {
 		b := &volumes[i]
 		for _, w := range b.OtherWarnings() {
