@@ -11,10 +11,10 @@ var clusterDescriptions = map[string]string{
 	"": "The settings of a JACO cluster.",
 
 	"backup":                               "Backup targets, and backups of the cluster's own state.",
-	"backup.recovery_keys":                 "Public SSH or age keys that can restore the backups without their passwords. An empty list confirms that the passwords are stored elsewhere.",
-	"backup.cluster":                       "Backs up the cluster's own state, including its keys.",
+	"backup.recovery_keys":                 "Public SSH or age keys that can restore the backups without their passwords. The default is the root signers' keys. An empty list confirms that the passwords are stored elsewhere.",
+	"backup.cluster":                       "Changes the backup of the cluster's own state, which includes its keys. The value none turns it off.",
 	"backup.cluster.jitter":                "The maximum delay that is added to the schedule, such as 10m.",
-	"backup.cluster.keep":                  "How many backups to keep. The default is {last: 5, daily: 7, weekly: 4, monthly: 6}.",
+	"backup.cluster.keep":                  "How many backups to keep. The default is {last: 5, hourly: 24, daily: 7, weekly: 4, monthly: 6}.",
 	"backup.cluster.keep.last":             "How many of the newest backups to keep.",
 	"backup.cluster.keep.hourly":           "How many hourly backups to keep.",
 	"backup.cluster.keep.daily":            "How many daily backups to keep.",
