@@ -315,7 +315,8 @@ func (f *fakeEngine) createLocked(spec engine.ContainerSpec) (string, error) {
 		f.created = map[string]engine.ContainerSpec{}
 	}
 	f.created[spec.Name] = spec
-	c := &fakeContainer{image: spec.Container.Image, oomScore: spec.Container.Resources.OOMScoreAdj, Container: engine.Container{
+	score := spec.Container.Resources.OOMScoreAdj
+	c := &fakeContainer{image: spec.Container.Image, oomScore: score, Container: engine.Container{
 		ID:        fmt.Sprintf("%s-c", spec.Labels[engine.LabelReplica]),
 		Name:      spec.Name,
 		Hostname:  cmp.Or(spec.Container.Hostname, "id-of-"+spec.Labels[engine.LabelReplica]),

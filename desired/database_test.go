@@ -20,8 +20,8 @@ func TestDatabaseIn(t *testing.T) {
 		{db: "image: postgres:18, " + pg + "volumes: ['data:/var/lib/postgresql']", want: PostgreSQL, service: "db"},
 		{db: official + "volumes: ['data:/var/lib/postgresql/18/docker']", want: PostgreSQL, service: "db"},
 		{db: "image: postgis/postgis, " + pg + pgData, want: PostgreSQL, service: "db"},
-		{db: "image: pgvector/pgvector, environment: {POSTGRES_PASSWORD_FILE: /a}, " + pgData, want: PostgreSQL, service: "db"},
-		{db: "image: timescale/timescaledb-ha, " + pg + "volumes: ['data:/home/postgres/pgdata']", want: PostgreSQL, service: "db"},
+		{db: "image: pgvector, environment: {POSTGRES_PASSWORD_FILE: /a}, " + pgData, want: PostgreSQL, service: "db"},
+		{db: "image: timescaledb-ha, " + pg + "volumes: ['data:/home/postgres/pgdata']", want: PostgreSQL, service: "db"},
 		{db: custom + "volumes: ['data:/srv/db']", want: PostgreSQL, service: "db"},
 		{db: bitnami + "}", want: PostgreSQL, service: "db"},
 		{db: bitnami + ", POSTGRESQL_USERNAME: app, POSTGRESQL_POSTGRES_PASSWORD: b}", want: PostgreSQL, service: "db"},
@@ -44,12 +44,13 @@ func TestDatabaseIn(t *testing.T) {
 		{db: bitnami + ", POSTGRESQL_USERNAME: app}", service: "db"},
 		{db: bitnami + ", POSTGRESQL_MASTER_HOST: primary}", service: "db"},
 		{db: official + "command: [sh, -c, 'pg_basebackup -R; postgres'], " + pgData, service: "db"},
-		{db: "image: mariadb, environment: {MARIADB_RANDOM_ROOT_PASSWORD: '1', MARIADB_PASSWORD: a}, " + myData, service: "db"},
+		{db: "image: mariadb, environment: {MARIADB_RANDOM_ROOT_PASSWORD: '1'}, " + myData, service: "db"},
 		{db: "image: mariadb, environment: {MARIADB_ROOT_PASSWORD: a, MARIADB_MASTER_HOST: b}, " + myData, service: "db"},
 		{db: official + pgData, sidecar: pgData, service: "db"},
 		{db: official + pgData, sidecar: "volumes: ['data:/uploads']", service: "db"},
 		{
-			db:      official + "volumes: [{type: volume, source: data, target: /var/lib/postgresql/data, volume: {subpath: pg}}]",
+			db: official +
+				"volumes: [{type: volume, source: data, target: /var/lib/postgresql/data, volume: {subpath: pg}}]",
 			service: "db",
 		},
 	} {

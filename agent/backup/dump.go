@@ -63,7 +63,8 @@ func withPipefail(command []string) []string {
 		fallback = "eval " + status.ShellQuote(rewritten)
 	}
 	command = slices.Clone(command)
-	command[scriptIndex] = "if (set -o pipefail) 2>/dev/null; then set -o pipefail; eval " + text + "; else " + fallback + "; fi"
+	command[scriptIndex] = "if (set -o pipefail) 2>/dev/null; then set -o pipefail; eval " + text +
+		"; else " + fallback + "; fi"
 	return command
 }
 

@@ -213,7 +213,8 @@ func (s *scratch) check(ctx context.Context, args []string, id string) error {
 		return err
 	}
 	if isFalseResult(answer.String()) {
-		return badBackupError{engine.ErrorWithOutput(s.Log, s.cfg.Node, command.Name+" printed a false value", answer.String())}
+		problem := command.Name + " printed a false value"
+		return badBackupError{engine.ErrorWithOutput(s.Log, s.cfg.Node, problem, answer.String())}
 	}
 	return nil
 }

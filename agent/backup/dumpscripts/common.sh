@@ -1,6 +1,6 @@
 # shellcheck shell=sh
-# This file precedes postgres.sh or mysql.sh, which define save, load and load_single. They run in the server's container,
-# with dash, bash or busybox. Passwords travel only in variables and pipes.
+# This file precedes postgres.sh or mysql.sh, which define save, load and load_single. They run in the server's
+# container, with dash, bash or busybox. Passwords travel only in variables and pipes.
 #
 # A dump is plain SQL that starts with these lines. The accounts follow, then $end_of_accounts, then the databases.
 #

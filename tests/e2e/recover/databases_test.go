@@ -221,7 +221,8 @@ func (d *databases) loseServer(key *rig.Key, clone *rig.Repo, target string) str
 	d.owner = d.NewShell(d.t, d.AddDaemon(), key, clone)
 	d.Check(lost.Node.PowerOff(d.t.Context()))
 	d.owner.Write(map[string]string{"target.yaml": target + "\n"})
-	d.owner.Run("echo restore | " + stage.SectionCommands(d.t, "docs/operate/disaster-recovery.md", "All nodes are lost")[0])
+	restore := stage.SectionCommands(d.t, "docs/operate/disaster-recovery.md", "All nodes are lost")[0]
+	d.owner.Run("echo restore | " + restore)
 	steps, _ := d.owner.Try("jaco bootstrap restore volumes")
 	d.t.Log(steps)
 	d.runSteps(steps)

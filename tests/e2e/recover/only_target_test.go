@@ -37,7 +37,10 @@ const siteCompose = `services:
             UPDATE accounts SET amount = amount - 1 WHERE id = (SELECT 20000 - n % 9999 FROM moves); COMMIT;'
         done | sqlite3 -cmd '.timeout 60000' /ledger/app.db
     volumes: ["ledger:/ledger", "uploads:/uploads"]
-    healthcheck: {test: [CMD, sqlite3, -readonly, -cmd, .timeout 9000, /ledger/app.db, SELECT n FROM moves], interval: 2s, start_period: 3m}
+    healthcheck:
+      test: [CMD, sqlite3, -readonly, -cmd, .timeout 9000, /ledger/app.db, SELECT n FROM moves]
+      interval: 2s
+      start_period: 3m
     deploy: {update_config: {monitor: 1s}}
 volumes: {ledger: {}, uploads: {}}
 `
@@ -67,7 +70,7 @@ func imagesWithPostGIS(t *testing.T) []rig.Image {
 	images := databaseImages(t)
 	image := &images[0]
 	image.Copies = maps.Clone(image.Copies)
-	programs := append(libraries, rig.Tool(t, "sqlite3"), "/usr/bin/sha256sum")
+	programs := append([]string{rig.Tool(t, "sqlite3"), "/usr/bin/sha256sum"}, libraries...)
 	maps.Copy(image.Copies, rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), programs...)))
 	for _, pattern := range []string{"postgis.control", "postgis--?.?.?.sql", "postgis--?.?.??.sql"} {
 		for _, file := range rig.Must[[]string](t)(filepath.Glob("/usr/share/postgresql/*/extension/" + pattern)) {
