@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
@@ -101,7 +102,12 @@ func (d *dataRun) checkRestoredBackup(into place, b *savedBackup) {
 	}) {
 		return // the failover of a copy that was missing already
 	}
-	resultWasUnknown := b.At.After(planned.verified) && (b.passedAt.After(d.recoveredAt) || planned.made.Before(d.recoveredAt))
+	resultAt := b.passedAt
+	if b.Verification == cluster.NotVerified && b.Reason == cluster.BeforeUpdate {
+		resultAt = b.At // the last pass of an update is complete without a verification
+	}
+	predatesRecovery := planned.made.Before(d.recoveredAt)
+	resultWasUnknown := b.At.After(planned.verified) && (resultAt.After(d.recoveredAt) || predatesRecovery)
 	switch {
 	case !found:
 		d.fail("plan not kept: no plan announced a restore into %s, which got the backup of %s", into, clockTime(b.At))
