@@ -124,20 +124,7 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 	for _, was := range before.Volumes {
 		list = append(list, volumeDangers(before, after, was.Name)...)
 	}
-	for _, was := range before.BackedUp() {
-		if was.HostPath != nil && !after.IsProduction() && after.PathBackup(was.HostPath.Path) == nil && !slices.ContainsFunc(after.BackedUp(), func(v *desired.Volume) bool {
-			return v.ReplacesPath(after.Name, was.HostPath.Path)
-		}) {
-			list = append(list, fmt.Sprintf("the data of host path %s is no longer backed up", was.HostPath.Path))
-		}
-	}
-	for i := range after.Services {
-		for _, path := range after.Services[i].PathsWithoutBackup {
-			if !before.DeclinesBackup(desired.Mount{Kind: desired.BindMount, Source: path}) && after.IsProduction() {
-				list = append(list, fmt.Sprintf("the data of host path %s is not backed up (x-jaco-backup: none)", path))
-			}
-		}
-	}
+	list = append(list, pathBackupDangers(before, after)...)
 	for i := range after.Services {
 		s := &after.Services[i]
 		old := cmp.Or(before.Service(s.Name), &desired.Service{})
@@ -159,6 +146,24 @@ func dataDangers(before, after *desired.Deployment) (list []string) {
 			list = append(list, fmt.Sprintf("service %s can no longer write to the data that it has in %s", s.Service.Name, s.From.Target))
 		case !isReplacedVolume && !s.Copies(after):
 			list = append(list, fmt.Sprintf("service %s no longer sees the data that it has in %s", s.Service.Name, s.From.Target))
+		}
+	}
+	return list
+}
+
+// pathBackupDangers lists the host paths that lose their x-jaco-backup, or decline their default backup.
+func pathBackupDangers(before, after *desired.Deployment) (list []string) {
+	after = after.WithDefaultBackups(desired.AssumedTarget(nil))
+	for _, was := range before.WithDefaultBackups(desired.AssumedTarget(nil)).BackedUp() {
+		if was.HostPath == nil {
+			continue
+		}
+		path := was.HostPath.Path
+		replacesPath := func(v *desired.Volume) bool { return v.ReplacesPath(after.Name, path) }
+		isBackedUp := after.PathBackup(path) != nil || slices.ContainsFunc(after.BackedUp(), replacesPath)
+		isDeclined := after.DeclinesBackup(desired.Mount{Kind: desired.BindMount, Source: path})
+		if !isBackedUp && (isDeclined || was.HasBackupSetting()) {
+			list = append(list, fmt.Sprintf("the data of host path %s is no longer backed up", path))
 		}
 	}
 	return list

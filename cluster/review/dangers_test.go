@@ -106,9 +106,10 @@ func TestDangers(t *testing.T) {
 			[]string{"service db opens its data with another image; check that postgres:18 can read what postgres:17 has written"},
 		},
 		{"a mount moves", []string{"data:/data", "data:/other"}, []string{"service db no longer sees the data that it has in /data"}},
-		{"a volume's backup is removed", []string{dataBackup, ""}, []string{"volume data is no longer backed up"}},
+		{"a volume returns to the default backup", []string{dataBackup, ""}, nil},
+		{"a volume's backup is removed", []string{dataBackup, "x-jaco-backup: none"}, []string{"volume data is no longer backed up"}},
 		{
-			"a host path's backup is removed", []string{`, x-jaco-backup: {schedule: "0 4 * * *"}`, ""},
+			"a host path's backup is removed", []string{`, x-jaco-backup: {schedule: "0 4 * * *"}`, ", x-jaco-backup: none"},
 			[]string{"the data of host path /srv/files is no longer backed up"},
 		},
 		{
@@ -131,11 +132,11 @@ func TestDangers(t *testing.T) {
 			},
 		},
 		{
-			"a backup is removed while another copy is chosen", []string{dataBackup, "x-jaco-home: n2"},
+			"a backup is removed while another copy is chosen", []string{dataBackup, "x-jaco-backup: none, x-jaco-home: n2"},
 			[]string{"volume data uses the copy on node n2, which may hold other data (x-jaco-home); if another copy is live, its services restart and no longer see its writes", "volume data is no longer backed up"},
 		},
 		{
-			"a backup is removed while pruning is turned on", []string{dataBackup, "x-jaco-prune: true"},
+			"a backup is removed while pruning is turned on", []string{dataBackup, "x-jaco-backup: none, x-jaco-prune: true"},
 			[]string{"volume data is no longer backed up", "volume data will be deleted once it is no longer used (x-jaco-prune)"},
 		},
 	} {

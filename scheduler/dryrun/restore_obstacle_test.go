@@ -15,7 +15,7 @@ func TestPlanWarnsOfARestoreThatLacksASetting(t *testing.T) {
 	for _, c := range []struct{ source, copy, want string }{
 		{dump, restore, "has no command to load it"},
 		{dump, restore + ", " + dump, ""},
-		{"", "x-jaco-restore: {backup: latest, volume: shop/data}", "add `from: TARGET`"},
+		{"", "x-jaco-restore: {backup: latest, volume: shop/data}", ""},
 		{"", restore, ""},
 		{"x-jaco-backup: {to: main, database: postgres}", restore, ""},
 	} {

@@ -387,7 +387,9 @@ func TestPlanWarnsOfWhatStaysOnHostPath(t *testing.T) {
 	f.writeAll(composeFiles{"blog": strings.Replace(onHostPath, "pg:1", "pg:1, deploy: {replicas: 2}", 1)})
 	wantWarning("2 replicas will write to host path /srv/a at once")
 	f.writeAll(composeFiles{"blog": strings.Replace(onVolume, "{}", "{x-jaco-from: /srv/a}", 1)})
-	wantWarning("move x-jaco-backup to volume data")
+	if warnings := strings.Join(f.plan().Warnings, "\n"); strings.Contains(warnings, "no longer be backed up") {
+		t.Errorf("the volume gets the default backup, but the warnings are:\n%s", warnings)
+	}
 	wantWarning("wiki/dump will keep reading the old files")
 	f.deploy(nil)
 	if warnings := strings.Join(f.status().Cluster.Warnings, "\n"); !strings.Contains(warnings, "has readers (wiki/dump.1), but no writer") {

@@ -17,7 +17,7 @@ func TestPatchAddsRecoveryKeys(t *testing.T) {
 	const command = "status cluster --patch"
 	m := clitest.NewTeam(t, "rules: [{paths: [\"deployments/**\", cluster.yaml]}]\n", "prod", "staging")
 	m.Serve()
-	m.WantNoPatch(command, "need backup.cluster")
+	m.WantNoPatch(command, "does not back up the cluster's state")
 	check(t, m.Write(map[string]string{"clusters/prod.yaml": stateBackupSettings}))
 	m.PushAll("root")
 	m.WantNoPatch("status --patch", "nothing to edit")

@@ -39,7 +39,7 @@ func TestBackupTags(t *testing.T) {
 		key  *rig.Key
 		want string
 	}{
-		{"backup/blog/1", alice, "deployment blog has no volume with x-jaco-backup: add it"},
+		{"backup/blog/1", alice, "deployment blog has no data that is backed up"},
 		{"backup/nothing/1", alice, "deployment nothing has no accepted revision"},
 	} {
 		push(test.tag, test.key)
