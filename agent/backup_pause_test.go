@@ -23,13 +23,18 @@ func TestPauseIsBounded(t *testing.T) {
 		wantPause time.Duration // the longest
 		problem   string
 	}{
-		"idle files":                {running: time.Second, drafts: 1},
-		"busy files":                {changes: busy, paused: time.Second, drafts: 1, wantPause: time.Second},
-		"many changes":              {changes: large, paused: time.Second, drafts: 3, wantPause: time.Second},
-		"too slow in the rehearsal": {changes: busy, running: time.Minute, paused: time.Minute, drafts: 1, problem: remedy},
-		"too slow in the pause":     {changes: busy, paused: time.Minute, drafts: 1, wantPause: 5 * time.Second, problem: remedy},
+		"idle files":   {running: time.Second, drafts: 1},
+		"busy files":   {changes: busy, paused: time.Second, drafts: 1, wantPause: time.Second},
+		"many changes": {changes: large, paused: time.Second, drafts: 3, wantPause: time.Second},
+		"too slow in the rehearsal": {
+			changes: busy, running: time.Minute, paused: time.Minute, drafts: 1, problem: remedy,
+		},
+		"too slow in the pause": {
+			changes: busy, paused: time.Minute, drafts: 1, wantPause: 5 * time.Second, problem: remedy,
+		},
 		"the remedy": {
-			changes: busy, running: time.Minute, paused: time.Minute, isAccepted: true, drafts: 1, wantPause: time.Minute,
+			changes: busy, running: time.Minute, paused: time.Minute, isAccepted: true,
+			drafts: 1, wantPause: time.Minute,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

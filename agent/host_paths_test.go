@@ -197,8 +197,8 @@ func TestMountedFileIsReported(t *testing.T) {
 	mounts := []desired.Mount{{Kind: desired.BindMount, Source: "/srv/settings.php"}}
 	wiki := &desired.Deployment{Services: []desired.Service{{Name: "web", Container: desired.Container{Mounts: mounts}}}}
 	for _, want := range []cluster.PathContent{cluster.PathFilled, cluster.PathEmpty} {
-		c.check(t.Context(), &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"wiki": {Desired: wiki}}},
-			state.Read())
+		view := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"wiki": {Desired: wiki}}}
+		c.check(t.Context(), view, state.Read())
 		if paths := state.Read().HostPaths(); len(paths) != 1 || paths[0].Content != want || !paths[0].IsFile {
 			t.Errorf("the records are %+v", paths)
 		}

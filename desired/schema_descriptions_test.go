@@ -28,7 +28,7 @@ var clusterDescriptions = map[string]string{
 	"backup.cluster.to":                    "The name of the target. It is optional if there is only one target.",
 
 	"backup.targets":                         "The places that store backups, by name. A target has exactly one of path, s3 and sftp.",
-	"backup.targets.NAME.local":              "Accept a path on the node's own disk, whose backups are lost with that disk.",
+	"backup.targets.NAME.local":              "Accept a path on the node's own disk, which can be lost with the data.",
 	"backup.targets.NAME.generation":         "Increase this number to start a new repository at the target. The default is 0.",
 	"backup.targets.NAME.password":           "The target's password. By default it is derived from the cluster's secret." + aboutEncrypted,
 	"backup.targets.NAME.path":               "A directory that is the same on every node, such as a mounted file server.",

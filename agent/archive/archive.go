@@ -115,9 +115,10 @@ type Input struct {
 	FileName  string
 	// Stream is read until io.EOF. If it is an io.Closer, Save closes it.
 	Stream io.Reader
-	// WritersStopped is set if no process writes to the directory, and a service waits for the save. The worker then
-	// keeps its priority, and does not flush the directory's file system.
+	// WritersStopped is set if no process writes to the directory, whose file system then needs no flush.
 	WritersStopped bool
+	// Urgent keeps the worker's priority. At the lowest priority, it makes almost no progress on a busy machine.
+	Urgent bool
 	// Repair checks the stored data that the save would reuse, and uploads damaged parts again.
 	Repair bool
 	// At, if set, overrides the snapshot's start time.

@@ -136,7 +136,9 @@ func forEachRecord(content io.Reader, root *os.Root, each func(*attributeRecord,
 func restoreAttributes(content io.Reader, root *os.Root, unprivileged bool) error {
 	return forEachRecord(content, root, func(record *attributeRecord, file *os.File) error {
 		if unprivileged {
-			maps.DeleteFunc(record.Attributes, func(name string, _ []byte) bool { return !strings.HasPrefix(name, "user.") })
+			maps.DeleteFunc(record.Attributes, func(name string, _ []byte) bool {
+				return !strings.HasPrefix(name, "user.")
+			})
 		}
 		err := xattr.Write(xattr.Path(int(file.Fd())), record.Attributes)
 		if unprivileged && errors.Is(err, unix.ENOTSUP) {

@@ -39,7 +39,8 @@ func TestAttributesAndHardLinks(t *testing.T) {
 		"d/program": nil,
 	}
 	if os.Geteuid() == 0 {
-		want["d/program"] = xattr.Attributes{"security.capability": append([]byte{1, 0, 0, 2, 0, 4}, make([]byte, 14)...)}
+		bindService := append([]byte{1, 0, 0, 2, 0, 4}, make([]byte, 14)...)
+		want["d/program"] = xattr.Attributes{"security.capability": bindService}
 	}
 	must(t, os.Mkdir(filepath.Join(root, "d"), 0o755))
 	for _, name := range []string{"d/plain", "d/\xe4", "d/program"} {
@@ -86,7 +87,8 @@ func TestAttributesAndHardLinks(t *testing.T) {
 	must(t, errors.Join(os.Remove(second), os.WriteFile(second, []byte("d/\xe4"), 0o600)))
 	must(t, xattr.Write(second, want["d/\xe4"]))
 	must(t, unix.Removexattr(filepath.Join(restored, "d"), "system.posix_acl_default"))
-	for directory, difference := range map[string]string{imported: "is not a hard link", restored: "different extended"} {
+	differences := map[string]string{imported: "is not a hard link", restored: "different extended"}
+	for directory, difference := range differences {
 		err := client.Compare(t.Context(), place, saved.ID, directory)
 		if !errors.Is(err, ErrDiffers) || !strings.Contains(err.Error(), difference) {
 			t.Errorf("got %v, want %q", err, difference)

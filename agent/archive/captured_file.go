@@ -62,8 +62,8 @@ func (h *hashRecorder) observe(f file, content io.Reader) io.Reader {
 }
 
 // errChangedSinceCapture must not wrap fs.ErrNotExist, or the save would omit the file.
-var errChangedSinceCapture = errors.New("the file was moved before the containers were paused, and has changed since; " +
-	"the next backup saves it")
+var errChangedSinceCapture = errors.New("the file was moved before the containers were paused, " +
+	"and has changed since; the next backup saves it")
 
 // openCaptured returns the content that a file had during Draft.Capture.
 func openCaptured(ctx context.Context, f file) (kopiafs.Reader, error) {

@@ -74,7 +74,7 @@ func (c *Client) Save(ctx context.Context, place Place, source Source, in Input)
 func saveRequest(place Place, source Source, in Input) (request, error) {
 	r := request{
 		Task: saveFiles, Place: place, Source: source, Directory: in.Directory, FileName: cmp.Or(in.FileName, "file"),
-		WritersStopped: in.WritersStopped, Repair: in.Repair, At: in.At, Labels: in.Labels,
+		WritersStopped: in.WritersStopped, Urgent: in.Urgent, Repair: in.Repair, At: in.At, Labels: in.Labels,
 	}
 	if in.Stream != nil {
 		r.Task = saveStream

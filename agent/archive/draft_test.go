@@ -46,7 +46,8 @@ func TestCaptureFixesOneMoment(t *testing.T) {
 	root := t.TempDir()
 	in := func(name string) string { return filepath.Join(root, name) }
 	for name, size := range map[string]int{
-		"db/\xe4": 4<<20 + 5, "deleted later": 1 << 20, "shrinks": 1 << 20, "old": 100, "gone": 1, "dir/moves": 100, "same time": 4,
+		"db/\xe4": 4<<20 + 5, "deleted later": 1 << 20, "shrinks": 1 << 20,
+		"old": 100, "gone": 1, "dir/moves": 100, "same time": 4,
 	} {
 		write(t, random, in(name), size)
 	}
@@ -134,7 +135,8 @@ func TestSavesDoNotWaitForEachOther(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "descriptor")
 	must(t, os.WriteFile(file, []byte("rows"), 0o640))
-	saved, err := client.Save(t.Context(), place, volume, Input{Directory: file, FileName: "app.db", WritersStopped: true})
+	in := Input{Directory: file, FileName: "app.db", WritersStopped: true}
+	saved, err := client.Save(t.Context(), place, volume, in)
 	must(t, errors.Join(err, dumper.Close(), <-held))
 	to := t.TempDir()
 	must(t, client.RestoreFiles(t.Context(), place, saved.ID, to))

@@ -219,14 +219,14 @@ func TestAbandoned(t *testing.T) {
 }
 
 // TestWorkerPriority checks that a worker runs with the lowest CPU and I/O priority, and that the kernel kills
-// it before a service. A worker keeps its priority while a service waits for it.
+// it before a service. A worker keeps its priority for an urgent request.
 func TestWorkerPriority(t *testing.T) {
 	t.Parallel()
 	checkWorkerPriority(t, false)
 	checkWorkerPriority(t, true)
 }
 
-func checkWorkerPriority(t *testing.T, writersStopped bool) {
+func checkWorkerPriority(t *testing.T, isUrgent bool) {
 	t.Helper()
 	answers, theirs, err := os.Pipe()
 	must(t, err)
@@ -241,15 +241,15 @@ func checkWorkerPriority(t *testing.T, writersStopped bool) {
 	must(t, theirs.Close())
 	// The request is invalid, and its answer exceeds the pipe's buffer. The worker therefore stays until that is read.
 	place := Place{Path: strings.Repeat("x", 1<<20)}
-	must(t, json.NewEncoder(stdin).Encode(request{Place: place, WritersStopped: writersStopped}))
+	must(t, json.NewEncoder(stdin).Encode(request{Place: place, Urgent: isUrgent}))
 	_, err = answers.Read(make([]byte, 1))
 	must(t, err)
 	const lowest, who = 1, 1 // getpriority returns 20 minus the nice value; who is IOPRIO_WHO_PROCESS
 	priority, err := unix.Getpriority(unix.PRIO_PROCESS, command.Process.Pid)
 	must(t, err)
 	disk, _, errno := unix.Syscall(unix.SYS_IOPRIO_GET, who, uintptr(command.Process.Pid), 0)
-	if isLowest := priority == lowest && disk == ioprioIdle; errno != 0 || isLowest == writersStopped {
-		t.Errorf("WritersStopped %t: priority %d; for the disk %#x %v", writersStopped, priority, disk, errno)
+	if isLowest := priority == lowest && disk == ioprioIdle; errno != 0 || isLowest == isUrgent {
+		t.Errorf("Urgent %t: priority %d; for the disk %#x %v", isUrgent, priority, disk, errno)
 	}
 	score, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", command.Process.Pid))
 	must(t, err)

@@ -83,7 +83,8 @@ func TestFileReplacedDuringSave(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(outside, "file"), []byte("the host's"), 0o600))
 	must(t, os.Mkdir(filepath.Join(root, "directory"), 0o700))
 	must(t, os.WriteFile(filepath.Join(root, "directory/file"), []byte("ours"), 0o600))
-	tree, err := (&worker{request: request{Directory: root, State: t.TempDir(), WritersStopped: true}}).scanSource(t.Context())
+	w := &worker{request: request{Directory: root, State: t.TempDir(), WritersStopped: true}}
+	tree, err := w.scanSource(t.Context())
 	must(t, err)
 	defer tree.close()
 	entries, err := fs.GetAllEntries(t.Context(), tree.top())

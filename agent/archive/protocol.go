@@ -47,6 +47,7 @@ type request struct {
 	Paths          []string // for listFiles and extractFiles, as encodePaths returns them
 	FileName       string   // see Input
 	WritersStopped bool     // see Input
+	Urgent         bool     // see Input
 	Draft          bool     // upload a Draft
 	Capture        *capture // set by Draft.Save
 	Repair         bool

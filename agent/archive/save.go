@@ -120,7 +120,7 @@ func (w *worker) scanSource(ctx context.Context) (*scannedTree, error) {
 func (w *worker) saveCapture(ctx context.Context, repository repo.Repository, p pass) ([]Snapshot, error) {
 	at := slices.IndexFunc(p.obsolete, func(m *snapshot.Manifest) bool { return string(m.ID) == w.Capture.Draft })
 	if at < 0 {
-		return nil, errors.New("another save of the same data has removed this save's draft; the next backup starts again")
+		return nil, errors.New("another save of the same data has removed the draft; the next backup starts again")
 	}
 	uploaded := p.obsolete[at]
 	spool, err := os.Open(w.Capture.Spool)

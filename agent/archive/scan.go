@@ -59,7 +59,10 @@ type scanner struct {
 }
 
 func newScanner(spool io.Writer) *scanner {
-	return &scanner{spool: bufio.NewWriterSize(spool, spoolBuffer), attributes: attributeRecorder{firstNames: map[inode]string{}}}
+	return &scanner{
+		spool:      bufio.NewWriterSize(spool, spoolBuffer),
+		attributes: attributeRecorder{firstNames: map[inode]string{}},
+	}
 }
 
 // createSpool returns a temporary file that disappears when it is closed.

@@ -48,7 +48,7 @@ func ServeAtOnce(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	return runWorker(ctx, stdin, stdout, func() error { return nil })
 }
 
-// runWorker handles one request. Unless a service waits for it, runWorker first calls the function
+// runWorker handles one request. Unless it is urgent, runWorker first calls the function
 // yield, which may lower the process's priority.
 func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield func() error) error {
 	output := os.NewFile(answerFile, "answer")
@@ -70,7 +70,7 @@ func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield fun
 	clear(line)
 	// A sandbox may refuse the write, which must not prevent backups.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte(oomScore), 0)
-	if !r.WritersStopped {
+	if !r.Urgent {
 		if err := yield(); err != nil {
 			return err
 		}

@@ -91,8 +91,10 @@ type Contents struct {
 	FileName  string
 	Stream    io.Reader
 	// WritersStopped is set if no container writes to the directory, and a service is down until Save returns. Save
-	// then runs at normal priority, and skips the steps that only running writers need.
+	// then skips the steps that only running writers need.
 	WritersStopped bool
+	// Urgent is set if a rollout waits for the backup, which then runs at normal priority.
+	Urgent bool
 	// Repair makes Save check the stored data that it would reuse, and upload the damaged parts
 	// again. Set it when the previous backup failed verification. A repair reads the whole previous
 	// backup.

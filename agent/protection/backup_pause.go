@@ -48,7 +48,8 @@ func (k *backupKeeper) pauseOnce(ctx context.Context, runs []*backup.Run, read f
 	for _, c := range writers {
 		k.Containers.Frozen(c.Labels[engine.LabelReplica], true)
 		group.Go(func() error {
-			if err := k.do(uncancelled, func(ctx context.Context) error { return k.Data.Pause(ctx, c.ID) }); err != nil {
+			err := k.do(uncancelled, func(ctx context.Context) error { return k.Data.Pause(ctx, c.ID) })
+			if err != nil {
 				return fmt.Errorf("pause container %s: %w", c.Name, err)
 			}
 			return nil
@@ -73,7 +74,8 @@ func (k *backupKeeper) unpause(ctx context.Context, containers []engine.Containe
 		group.Go(func() {
 			err := k.do(ctx, func(ctx context.Context) error { return k.Data.Unpause(ctx, c.ID) })
 			if err != nil && !errors.Is(err, engine.ErrNotFound) {
-				k.Log.Error("cannot unpause a container after a backup; run docker unpause", "container", c.Name, "error", err)
+				k.Log.Error("cannot unpause a container after a backup; run docker unpause",
+					"container", c.Name, "error", err)
 			}
 			k.Containers.Frozen(c.Labels[engine.LabelReplica], false)
 		})

@@ -28,8 +28,8 @@ type saveResult struct {
 	err   error
 }
 
-// saveFiles saves the files of a volume or host path in one pass, without pausing any container. Unless the volume has
-// `pause: false`, the caller must have stopped its writers.
+// saveFiles saves the files of a volume or host path in one pass, without pausing any container. That is consistent
+// only in a last pass, after the writers have stopped.
 func (k *backupKeeper) saveFiles(ctx context.Context, r *backup.Run, contents backup.Contents) (backup.Info, error) {
 	release, err := k.openSource(ctx, r, &contents)
 	if err != nil {
@@ -119,7 +119,8 @@ func (v *pausedVolume) closeDraft() {
 // capture records the changes since the draft. It fails if that takes longer than the writers may be paused.
 func (v *pausedVolume) capture(ctx context.Context) {
 	timeout := defaultPauseTimeout
-	remedy := fmt.Sprintf("in x-jaco-backup, add a dump, or set pause: true to allow a pause of %s", acceptedPauseTimeout)
+	remedy := fmt.Sprintf("in x-jaco-backup, add a dump, or set pause: true to allow a pause of %s",
+		acceptedPauseTimeout)
 	if plan := v.run.Volume.Backup; plan.HasMethod && plan.Pause {
 		timeout = acceptedPauseTimeout
 		remedy = "in x-jaco-backup, replace pause with a dump"

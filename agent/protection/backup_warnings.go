@@ -51,7 +51,8 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backup.Run, saved *
 			continue
 		}
 		service := writers[i].Labels[engine.LabelService]
-		message := fmt.Sprintf("service %s writes to %s, which is in %s and is not part of this backup", service, where, kind)
+		message := fmt.Sprintf("service %s writes to %s, which is in %s and is not part of this backup",
+			service, where, kind)
 		return []cluster.BackupWarning{{
 			// File names come from containers.
 			Kind: cluster.BackupMissesPath, Path: engine.Reason(where), Message: engine.Reason(message),

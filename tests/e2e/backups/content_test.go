@@ -110,7 +110,8 @@ func TestDefaultFileBackups(t *testing.T) {
 	attributes := rig.Must[xattr.Attributes](t)(xattr.Read(salary))
 	var stat unix.Stat_t
 	c.Check(unix.Stat(salary, &stat))
-	if string(attributes["user.etag"]) != "1" || string(attributes["system.posix_acl_access"]) != acl || stat.Nlink != 2 {
+	hasACL := string(attributes["system.posix_acl_access"]) == acl
+	if string(attributes["user.etag"]) != "1" || !hasACL || stat.Nlink != 2 {
 		t.Errorf("the restored file has %d names, and the attributes %q", stat.Nlink, attributes)
 	}
 }

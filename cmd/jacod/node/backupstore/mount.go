@@ -44,7 +44,8 @@ func (a *Store) checkSeparate(ctx context.Context, t *desired.BackupTarget, sour
 		for _, directory := range []string{"/", a.Directory, source} {
 			if directory != "" && deviceOf(directory) == target {
 				return fmt.Errorf("%s is on a disk of node %s itself, and would be lost with its data; "+
-					"mount the target's file system there, or, to accept that, set backup.targets.%s.local to true in %s",
+					"mount the target's file system there, or, to accept that, "+
+					"set backup.targets.%s.local to true in %s",
 					t.Path, a.Node, t.Name, desired.ClusterFile)
 			}
 		}

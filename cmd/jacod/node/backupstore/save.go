@@ -109,7 +109,7 @@ func (u *upload) result(saved archive.Snapshot, err error) (backup.Info, error) 
 func inputOf(from *backup.Contents) archive.Input {
 	return archive.Input{
 		Directory: from.Directory, FileName: from.FileName, Stream: from.Stream,
-		WritersStopped: from.WritersStopped, Repair: from.Repair, At: from.At,
+		WritersStopped: from.WritersStopped, Urgent: from.Urgent, Repair: from.Repair, At: from.At,
 		Labels: archive.Labels{
 			Engine: from.Engine, Branch: from.Branch, Generation: from.Generation, KeepUntil: from.KeepUntil,
 			Environment: from.Environment, Reason: from.Reason, Gaps: from.Gaps, Pending: from.Pending,
