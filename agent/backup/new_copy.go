@@ -15,6 +15,7 @@ func arrivalOf(live *cluster.Volume, now time.Time) time.Time {
 		if live.Written && !IsInFuture(live.Since, now) {
 			return live.Since
 		}
+	case cluster.OriginEmpty, cluster.OriginFound:
 	}
 	return time.Time{}
 }
