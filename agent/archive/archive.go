@@ -117,7 +117,7 @@ type Input struct {
 	Stream io.Reader
 	// WritersStopped is set if no process writes to the directory, whose file system then needs no flush.
 	WritersStopped bool
-	// Urgent keeps the worker's priority. At the lowest priority, it makes almost no progress on a busy machine.
+	// Urgent keeps the worker's priority, which is otherwise the lowest.
 	Urgent bool
 	// Repair checks the stored data that the save would reuse, and uploads damaged parts again.
 	Repair bool

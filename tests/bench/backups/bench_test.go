@@ -55,7 +55,7 @@ func BenchmarkRelease(b *testing.B) {
 		config.Jaco = filepath.Join(bin, "jaco")
 	})
 	present := newShop(b, nil)
-	present.awaitBackup(time.Time{})
+	present.backUp("first")
 	var before, now []float64
 	for round := 1; round <= rounds; round++ {
 		before = append(before, old.release(round).Seconds())
@@ -72,7 +72,7 @@ func BenchmarkRelease(b *testing.B) {
 // BenchmarkWait reports the slowest request during backups of the uploads and of a file that changes all the time.
 func BenchmarkWait(b *testing.B) {
 	s := newShop(b, nil)
-	s.awaitBackup(time.Time{})
+	s.backUp("first")
 	ctx, stop := context.WithCancel(b.Context())
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -87,12 +87,7 @@ func BenchmarkWait(b *testing.B) {
 	}))
 	defer l.Stop()
 	for round := range rounds {
-		began := time.Now()
-		tag := fmt.Sprint("backup/shop/", round)
-		rig.Must[string](b)(s.Repo.Tag(b.Context(), tag, s.Head(), rig.CommitOptions{Message: "Back up", Key: s.Alice}))
-		s.Check(s.Repo.Push(b.Context(), "refs/tags/"+tag))
-		s.Converge()
-		s.awaitBackup(began)
+		s.backUp(fmt.Sprint(round))
 	}
 	report := l.Report()
 	s.Check(report.Err())
@@ -146,6 +141,17 @@ func (s *shop) release(round int) time.Duration {
 	s.Push()
 	s.Converge()
 	return time.Since(began)
+}
+
+// backUp requests a backup with a tag, because the schedule could take an hour, and waits for it.
+func (s *shop) backUp(name string) {
+	began := time.Now()
+	tag := "backup/shop/" + name
+	options := rig.CommitOptions{Message: "Back up", Key: s.Alice}
+	rig.Must[string](s.T)(s.Repo.Tag(s.T.Context(), tag, s.Head(), options))
+	s.Check(s.Repo.Push(s.T.Context(), "refs/tags/"+tag))
+	s.Any().Jaco("status", "--wait", "--timeout", timeout.String())
+	s.awaitBackup(began)
 }
 
 // awaitBackup waits until a backup of the uploads that began after the given time has ended, and none is pending.
