@@ -123,8 +123,11 @@ func readBackup(v *value, name string, rep *report) *Backup {
 	rep.fields(v, name, map[string]func(entry, string){
 		"targets": func(e entry, name string) { b.Targets = readBackupTargets(e.value, name, rep) },
 		"cluster": func(e entry, name string) {
-			b.Cluster = readClusterBackup(e.value, name, rep)
-			b.NoStateBackup = isBackupNone(e.value)
+			rep.expect(name, yamlschema.Of(yamlschema.String))
+			if b.NoStateBackup = isBackupNone(&e); !b.NoStateBackup {
+				b.Cluster = newStateBackup()
+				rep.fields(e.value, name, b.Cluster.fields(rep))
+			}
 		},
 		"recovery_keys": func(e entry, name string) { b.RecoveryKeys = readRecoveryKeys(e.value, name, rep) },
 	})
@@ -166,17 +169,6 @@ func readRecoveryKeys(v *value, name string, rep *report) []string {
 		keys = append(keys, key)
 	}
 	return keys
-}
-
-// readClusterBackup reads backup.cluster. It returns nil for the value none.
-func readClusterBackup(v *value, name string, rep *report) *VolumeBackup {
-	rep.expect(name, yamlschema.Of(yamlschema.String))
-	if isBackupNone(v) {
-		return nil
-	}
-	plan := newStateBackup()
-	rep.fields(v, name, plan.fields(rep))
-	return plan
 }
 
 // ParseBackupTarget parses one entry of backup.targets with its secrets in plaintext, as an

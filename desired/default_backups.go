@@ -90,9 +90,10 @@ func (d *Deployment) WithDefaultBackups(in BackupContext) *Deployment {
 	}
 	out := d.withoutDefaultBackups()
 	if getsDefaults {
-		out.addVolumeBackups(in)
-		out.addPathBackups(in.Cluster)
-		out.addUnnamedBackups(in.Unnamed)
+		defaults := backupDefaults{BackupContext: in, d: out}
+		defaults.addToVolumes()
+		defaults.addToPaths()
+		defaults.addToUnnamed()
 	}
 	if !hadDefaults && !slices.ContainsFunc(out.BackedUp(), hasImplicitBackup) {
 		return d
@@ -125,65 +126,69 @@ func (d *Deployment) withoutDefaultBackups() *Deployment {
 	return &out
 }
 
-func (d *Deployment) addVolumeBackups(in BackupContext) {
-	for i := range d.Volumes {
-		v := &d.Volumes[i]
-		if d.needsDefaultBackup(v, in.Cluster) && !slices.Contains(in.SavedElsewhere, v.EngineName(d.Name)) {
-			d.setDefaultBackup(v)
+// backupDefaults adds the default backups to a deployment, which it modifies.
+type backupDefaults struct {
+	BackupContext
+	d *Deployment
+}
+
+func (b backupDefaults) addToVolumes() {
+	for i := range b.d.Volumes {
+		v := &b.d.Volumes[i]
+		isDecided := v.HasBackupSetting() || slices.Contains(b.SavedElsewhere, v.EngineName(b.d.Name))
+		if !isDecided && b.isReadable(v) && !b.hasCopyPerReplica(v) {
+			b.set(v)
 		}
 	}
 }
 
-func (d *Deployment) addPathBackups(c *Cluster) {
-	for i := range d.Services {
-		s := &d.Services[i]
+func (b backupDefaults) addToPaths() {
+	for i := range b.d.Services {
+		s := &b.d.Services[i]
 		for _, m := range s.Container.Mounts {
-			if d.pathNeedsDefaultBackup(s, m, c) {
-				v := Volume{Name: HostPathName(m.Source), HostPath: &BackedUpPath{Path: m.Source, Service: s.Name, Target: m.Target}}
-				d.setDefaultBackup(&v)
-				s.PathBackups = append(s.PathBackups, v)
+			if m.Kind != BindMount || m.ReadOnly {
+				continue
 			}
+			name := HostPathName(m.Source)
+			isDecided := b.d.Volume(name) != nil || b.d.DeclinesBackup(m)
+			if isDecided || b.d.spansNodes(s) || !b.holdsData(m.Source) {
+				continue
+			}
+			v := Volume{Name: name, HostPath: &BackedUpPath{Path: m.Source, Service: s.Name, Target: m.Target}}
+			b.set(&v)
+			s.PathBackups = append(s.PathBackups, v)
 		}
 	}
 }
 
-func (d *Deployment) setDefaultBackup(v *Volume) {
+func (b backupDefaults) set(v *Volume) {
 	v.Backup = newVolumeBackup()
 	v.Backup.IsImplicit = true
-	d.chooseMethod(v)
+	b.d.chooseMethod(v)
 }
 
-// needsDefaultBackup reports whether a volume has no x-jaco-backup, and has one copy of its data on a node.
-func (d *Deployment) needsDefaultBackup(v *Volume, c *Cluster) bool {
-	if v.Backup != nil || v.NoBackup {
-		return false
+// isReadable reports whether a volume's files are on a node's own disk, or its data can be dumped.
+func (b backupDefaults) isReadable(v *Volume) bool {
+	if path := b.d.BoundPath(v.Name); path != "" {
+		return b.holdsData(path)
 	}
-	if path := d.BoundPath(v.Name); path != "" {
-		return c.MayHoldData(path) && !c.overlapsBackupTarget(path) && !d.hasCopyPerReplica(v)
-	}
-	kind, _ := d.DatabaseIn(v)
+	kind, _ := b.d.DatabaseIn(v)
 	isOnNode := v.Driver == "" && v.Options["type"] == ""
 	isDumpable := kind != "" && v.Options["type"] != "tmpfs"
-	return (isOnNode || isDumpable) && !d.hasCopyPerReplica(v)
+	return isOnNode || isDumpable
 }
 
 // hasCopyPerReplica reports whether the replicas of a service each have separate data in a volume.
-func (d *Deployment) hasCopyPerReplica(v *Volume) bool {
-	return !v.Shared && slices.ContainsFunc(d.Services, func(s Service) bool {
+func (b backupDefaults) hasCopyPerReplica(v *Volume) bool {
+	return !v.Shared && slices.ContainsFunc(b.d.Services, func(s Service) bool {
 		return s.hasSeveralReplicas() && slices.ContainsFunc(s.Container.Mounts, v.IsMountedBy)
 	})
 }
 
-// pathNeedsDefaultBackup reports whether a mount writes to a host path that has no x-jaco-backup, and has one copy
-// of its data on a node.
-func (d *Deployment) pathNeedsDefaultBackup(s *Service, m Mount, c *Cluster) bool {
-	switch {
-	case m.Kind != BindMount, m.ReadOnly, d.spansNodes(s):
-		return false
-	case !c.MayHoldData(m.Source), c.overlapsBackupTarget(m.Source):
-		return false
-	}
-	return d.Volume(HostPathName(m.Source)) == nil && !d.DeclinesBackup(m)
+// holdsData reports whether a host path can hold the data of a service, and no backups.
+func (b backupDefaults) holdsData(hostPath string) bool {
+	overlaps := func(t BackupTarget) bool { return t.Path != "" && PathsOverlap(t.Path, hostPath) }
+	return b.Cluster.MayHoldData(hostPath) && !slices.ContainsFunc(b.Cluster.Backup.Targets, overlaps)
 }
 
 // DeclinesBackup reports whether the volume or host path of a mount has `x-jaco-backup: none`.
@@ -197,13 +202,6 @@ func (d *Deployment) DeclinesBackup(m Mount) bool {
 
 // HasBackupTarget reports whether the cluster can make backups.
 func (c *Cluster) HasBackupTarget() bool { return c.Backup != nil && len(c.Backup.Targets) > 0 }
-
-// overlapsBackupTarget reports whether a backup of a host path would contain backups.
-func (c *Cluster) overlapsBackupTarget(hostPath string) bool {
-	return slices.ContainsFunc(c.Backup.Targets, func(t BackupTarget) bool {
-		return t.Path != "" && PathsOverlap(t.Path, hostPath)
-	})
-}
 
 // WithDefaults returns b with a backup of the cluster's state, and with the given recovery keys, unless the file sets
 // those fields. The receiver may be nil.

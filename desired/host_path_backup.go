@@ -109,7 +109,7 @@ func (b *builder) readMountBackups(svc types.ServiceConfig, s *Service) []Volume
 		}
 		m, place := s.Container.Mounts[at], []string{"services", svc.Name, "volumes", strconv.Itoa(i), backupKey}
 		name := cmp.Or(m.Volume, HostPathName(m.Source))
-		isNone := isBackupNone(e.value)
+		isNone := isBackupNone(e)
 		if why := b.mountBackupRefusal(m, name); why != "" {
 			b.failf(place, "%s", why)
 			continue

@@ -11,9 +11,10 @@ type UnnamedVolume struct {
 	Target  string // in the container
 }
 
-// addUnnamedBackups adds the default backup of each unnamed volume that a service with one replica still mounts.
-func (d *Deployment) addUnnamedBackups(all []UnnamedVolume) {
-	for _, u := range all {
+// addToUnnamed adds the default backup of each unnamed volume that a service with one replica still mounts.
+func (b backupDefaults) addToUnnamed() {
+	d := b.d
+	for _, u := range b.Unnamed {
 		s := d.Service(u.Service)
 		if s == nil || s.Job || s.hasSeveralReplicas() {
 			continue
@@ -26,7 +27,7 @@ func (d *Deployment) addUnnamedBackups(all []UnnamedVolume) {
 			continue
 		}
 		v := Volume{Name: u.Name, Unnamed: &u}
-		d.setDefaultBackup(&v)
+		b.set(&v)
 		d.UnnamedBackups = append(d.UnnamedBackups, v)
 	}
 }

@@ -128,17 +128,17 @@ func (b *builder) volumeBackup(v *Volume) {
 		b.warnf(ofMount.place, "ignored: the volume %s has its own x-jaco-backup; remove one of the two", v.Name)
 	}
 	v.Backup = readVolumeBackup(e, "volumes."+v.Name+"."+backupKey, b.rep)
-	v.NoBackup = isBackupNone(e.value)
+	v.NoBackup = isBackupNone(e)
 }
 
-func isBackupNone(v *value) bool { return v.shape == scalar && v.text == backupNone }
+func isBackupNone(e *entry) bool { return e.value.shape == scalar && e.value.text == backupNone }
 
 // readVolumeBackup reads the x-jaco-backup at the given field. It returns nil for the value none, and if a setting
 // cannot be read.
 func readVolumeBackup(e *entry, at string, rep *report) *VolumeBackup {
 	if e.value.shape == scalar {
 		rep.expect(at, yamlschema.Of(yamlschema.String))
-		if !isBackupNone(e.value) {
+		if !isBackupNone(e) {
 			rep.addf(e.line, at, `must be none, or a mapping such as {schedule: "15 3 * * *"}`)
 		}
 		return nil
