@@ -39,7 +39,7 @@ func BackupSource(all []Volume, paths []HostPath, deployment string, v *desired.
 
 // HasNothingToBackUp reports whether v is a host path that never had data: a socket, pipe or device, or an empty path
 // without backups.
-func (s *Snapshot) HasNothingToBackUp(deployment string, v *desired.Volume) bool {
+func HasNothingToBackUp(v *desired.Volume, deployment string, s *Snapshot) bool {
 	if v.HostPath == nil {
 		return false
 	}

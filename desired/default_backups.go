@@ -71,8 +71,8 @@ func AssumedTarget(unnamed []UnnamedVolume) BackupContext {
 	return BackupContext{Cluster: &Cluster{Backup: &Backup{Targets: make([]BackupTarget, 1)}}, Unnamed: unnamed}
 }
 
-// MayBackUp reports whether a volume of d is backed up if the cluster has a target.
-func (d *Deployment) MayBackUp(v *Volume) bool {
+// MayBeBackedUp reports whether a volume of d is backed up if the cluster has a target.
+func (v *Volume) MayBeBackedUp(d *Deployment) bool {
 	return v.Backup != nil || d.IsProduction() && !v.NoBackup
 }
 
@@ -88,9 +88,9 @@ func (d *Deployment) WithDefaultBackups(in BackupContext) *Deployment {
 	if !hadDefaults && !getsDefaults {
 		return d
 	}
-	out := d.withoutDefaultBackups()
+	defaults := newBackupDefaults(in, d)
+	out := defaults.d
 	if getsDefaults {
-		defaults := backupDefaults{BackupContext: in, d: out}
 		defaults.addToVolumes()
 		defaults.addToPaths()
 		defaults.addToUnnamed()
@@ -108,8 +108,14 @@ func (v *Volume) HasBackupSetting() bool {
 	return v.NoBackup || v.Backup != nil && !v.Backup.IsImplicit
 }
 
-// withoutDefaultBackups returns a copy of d whose volumes and services may be modified.
-func (d *Deployment) withoutDefaultBackups() *Deployment {
+// backupDefaults adds the default backups to a deployment, which it modifies.
+type backupDefaults struct {
+	BackupContext
+	d *Deployment
+}
+
+// newBackupDefaults starts from a copy of d that has no default backups.
+func newBackupDefaults(in BackupContext, d *Deployment) backupDefaults {
 	out := *d
 	out.Volumes = slices.Clone(d.Volumes)
 	out.Services = slices.Clone(d.Services)
@@ -123,13 +129,7 @@ func (d *Deployment) withoutDefaultBackups() *Deployment {
 		s := &out.Services[i]
 		s.PathBackups = slices.DeleteFunc(slices.Clone(s.PathBackups), func(v Volume) bool { return v.Backup.IsImplicit })
 	}
-	return &out
-}
-
-// backupDefaults adds the default backups to a deployment, which it modifies.
-type backupDefaults struct {
-	BackupContext
-	d *Deployment
+	return backupDefaults{BackupContext: in, d: &out}
 }
 
 func (b backupDefaults) addToVolumes() {

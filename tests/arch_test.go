@@ -401,7 +401,7 @@ const largeType = 90
 var largestTypes = map[string]int{
 	"desired.builder":           151,
 	"cluster.Snapshot":          137,
-	"cluster/diagnosis.Input":   132,
+	"cluster/diagnosis.Input":   131,
 	"scheduler.service":         106,
 	"desired.value":             105,
 	"signing.Trust":             94,

@@ -25,7 +25,15 @@ func settledDraft(t *testing.T, client *Client, place Place, root string) *Draft
 		t.Fatalf("the draft claims the changes up to %s", draft.state.CompleteBefore)
 	}
 	draft.state.CompleteBefore = time.Now()
-	time.Sleep(20 * time.Millisecond) // file times come from a coarse clock
+	// File times come from a coarse clock, which must first reach the cutoff.
+	for probe := filepath.Join(t.TempDir(), "probe"); ; {
+		must(t, os.WriteFile(probe, []byte("x"), 0o600))
+		info, err := os.Stat(probe)
+		must(t, err)
+		if info.ModTime().After(draft.state.CompleteBefore) {
+			break
+		}
+	}
 	return draft
 }
 

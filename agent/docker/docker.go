@@ -312,3 +312,7 @@ func (t engineError) Unwrap() []error {
 	}
 	return []error{t.sentinel, t.err}
 }
+
+// isPausedError reports whether the engine refused a request because the container is paused. The status code is the
+// same as for a stopped container.
+func isPausedError(err error) bool { return err != nil && strings.Contains(err.Error(), "is paused") }

@@ -114,8 +114,6 @@ const (
 	execPauseInterval = 100 * time.Millisecond
 )
 
-func isPausedError(err error) bool { return err != nil && strings.Contains(err.Error(), "is paused") }
-
 // createExec checks an exec request against the privileges, sends it, and returns the exec's ID.
 // WatchExecs does not report the exec.
 func (e *Engine) createExec(ctx context.Context, id string, options client.ExecCreateOptions, privileges []string) (string, error) {

@@ -189,7 +189,7 @@ func volumeDangers(before, after *desired.Deployment, name string) (list []strin
 		list = append(list, fmt.Sprintf("volume %s uses the copy on node %s, which may hold other data (x-jaco-home); "+
 			"if another copy is live, its services restart and no longer see its writes", name, v.Home))
 	}
-	if before.MayBackUp(was) && !after.MayBackUp(v) {
+	if was.MayBeBackedUp(before) && !v.MayBeBackedUp(after) {
 		list = append(list, fmt.Sprintf("volume %s is no longer backed up", name))
 	}
 	if v.Prune && !was.Prune {

@@ -178,7 +178,7 @@ func (v *View) BackupVolumes(s *cluster.Snapshot, deployment string) ([]string, 
 	}
 	var names []string
 	for _, volume := range a.Desired.BackedUp() {
-		if !s.HasNothingToBackUp(deployment, volume) {
+		if !cluster.HasNothingToBackUp(volume, deployment, s) {
 			names = append(names, volume.Name)
 		}
 	}

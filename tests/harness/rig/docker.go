@@ -143,8 +143,14 @@ const backupPauseTimeout = 6 * time.Second
 
 // repeatWhilePaused calls try until it no longer finds a paused container, or until backupPauseTimeout.
 func repeatWhilePaused(ctx context.Context, try func() (isPaused bool)) {
-	for end := time.Now().Add(backupPauseTimeout); try() && time.Now().Before(end) && ctx.Err() == nil; {
-		time.Sleep(50 * time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, backupPauseTimeout)
+	defer cancel()
+	for try() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(50 * time.Millisecond):
+		}
 	}
 }
 
