@@ -159,8 +159,8 @@ func (c *ReportBackup) describe(r *AuditRecord) string {
 // slowBackupFactor is the inverse of the share of time that the backups of a volume may take with the default schedule.
 const slowBackupFactor = 10
 
-// ScheduledAfter returns the time after which a volume's schedule selects its next backup. The parameter since is the time
-// of the last backup. With the default schedule, a slow backup postpones the next one.
+// ScheduledAfter returns the time after which a volume's schedule selects its next backup. The parameter since is
+// the time of the last backup. With the default schedule, a slow backup postpones the next one.
 func (b *Backup) ScheduledAfter(plan *desired.VolumeBackup, since time.Time) time.Time {
 	if !plan.DefaultSchedule || !since.Equal(b.Saved) {
 		return since

@@ -385,7 +385,8 @@ type DeploymentStatus struct {
 	Request RunID
 	// Hold is set while the newest revision must not start on its data.
 	Hold Hold
-	// Pulled is the last revision whose images the nodes had while it waited for backups. Those backups begin when it is set.
+	// Pulled is the last revision whose images the nodes had while it waited for backups. Those backups begin
+	// when it is set.
 	Pulled signing.Hash
 
 	CreateIndex uint64

@@ -76,9 +76,9 @@ func (v *Volume) MayBeBackedUp(d *Deployment) bool {
 	return v.Backup != nil || d.IsProduction() && !v.NoBackup
 }
 
-// WithDefaultBackups returns d with the default backup for each volume and writable host path of production that has no
-// x-jaco-backup, if the cluster has a target. It replaces the result of an earlier call, and returns d itself if there is
-// nothing to change.
+// WithDefaultBackups returns d with the default backup for each volume and writable host path of production that has
+// no x-jaco-backup, if the cluster has a target. It replaces the result of an earlier call, and returns d itself if
+// there is nothing to change.
 func (d *Deployment) WithDefaultBackups(in BackupContext) *Deployment {
 	if d == nil {
 		return nil

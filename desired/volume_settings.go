@@ -125,8 +125,8 @@ func (d *Deployment) VolumePlace(volume string) string {
 	return f.Place(volume) + ", and there " + v.MountAdvice()
 }
 
-// MountAdvice returns how to mount a declared volume in place of a host path or an unnamed volume, as a restore requires.
-// It returns "" for a declared volume.
+// MountAdvice returns how to mount a declared volume in place of a host path or an unnamed volume, as a restore
+// requires. It returns "" for a declared volume.
 func (v *Volume) MountAdvice() string {
 	switch {
 	case v.HostPath != nil:

@@ -68,7 +68,8 @@ func VolumeTargets(settings *desired.Backup, records []cluster.Backup) (used []*
 }
 
 // describeData lists the Docker volumes that the deployments select, their live copies, and the nodes of
-// host paths. It also lists the revoked tokens, which a recovery would otherwise revive. It omits unnamed volumes, because each run of a job may create one.
+// host paths. It omits unnamed volumes, because each run of a job may create one. It also lists the revoked tokens,
+// which a recovery would otherwise revive.
 func describeData(in *Input) (text []byte) {
 	for _, name := range slices.Sorted(maps.Keys(in.View.Deployments)) {
 		for d, i := in.View.Deployments[name].Desired, 0; d != nil && i < len(d.Volumes); i++ {

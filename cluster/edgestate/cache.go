@@ -58,7 +58,9 @@ func (c *viewSummary) update(s *cluster.Snapshot, accepted *verified.View) {
 			hasRoutes: hasRoutes(v), certificates: RouteCertificates(v), passwordFiles: PasswordFiles(v),
 		}
 	}
-	c.accepted, c.statuses, c.mayHold = accepted, statuses, accepted.BacksUpBeforeUpdate()
+	c.accepted = accepted
+	c.statuses = statuses
+	c.mayHold = accepted.MayAwaitBackup(s.DeploymentStatus)
 }
 
 // members holds State.Nodes, with the inputs from which it was computed.

@@ -36,8 +36,8 @@ func (v *View) WithDefaultBackups(recoveryKeys []string) *View {
 	return &out
 }
 
-// UnnamedVolumes returns the value of View.Unnamed. A false record can cause only a backup of the named deployment's own
-// volume, because the Docker name must have the deployment's prefix.
+// UnnamedVolumes returns the value of View.Unnamed. A false record can cause only a backup of the named
+// deployment's own volume, because the Docker name must have the deployment's prefix.
 func UnnamedVolumes(records []cluster.Volume) map[string][]desired.UnnamedVolume {
 	var all map[string][]desired.UnnamedVolume
 	for i := range records {

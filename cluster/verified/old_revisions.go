@@ -56,8 +56,8 @@ func (a *Accepted) SkipsImageCheck() bool { return a.Rules < signing.RulesReleas
 // MayChangeDataDirectory reports whether an update to revision a may change the data directory of a database.
 func (a *Accepted) MayChangeDataDirectory() bool { return a.Rules < signing.RulesRelease8 }
 
-// skipsDefaultBackup reports whether an update to revision a waits for a backup only with `before_update: true`, and only
-// if it changes a job or a writer. That backup does not wait for the images, and a retry does not repeat it.
+// skipsDefaultBackup reports whether an update to revision a waits for a backup only with `before_update: true`,
+// and only if it changes a job or a writer. That backup does not wait for the images, and a retry does not repeat it.
 func (a *Accepted) skipsDefaultBackup() bool { return a.Rules < signing.RulesRelease9 }
 
 // HasDefaultBackups reports whether WithDefaultBackups applies. Nodes of the previous release would neither make those

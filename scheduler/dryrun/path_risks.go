@@ -17,7 +17,10 @@ func leftBehind(view *verified.View, was *desired.Deployment, a *verified.Accept
 		if path == "" || s.Covers || s.To == (verified.Storage{}) || view.WritesPath(path) {
 			continue
 		}
-		if v := a.Desired.Volume(s.Mount.Volume); was != nil && was.PathBackup(path) != nil && v != nil && v.Backup == nil && !v.NoBackup {
+		v := a.Desired.Volume(s.Mount.Volume)
+		wasBackedUp := was != nil && was.PathBackup(path) != nil
+		lacksBackup := v != nil && v.Backup == nil && !v.NoBackup
+		if wasBackedUp && lacksBackup {
 			warnings = append(warnings, fmt.Sprintf("%s: the data of host path %s will no longer be backed up; move x-jaco-backup to volume %s",
 				view.DisplayName(a.Name), path, v.Name))
 		}

@@ -119,7 +119,8 @@ func backup(st *status.Status, d *status.Deployment) (preparedRequest, error) {
 		}
 	}
 	if len(p.notes) == 0 {
-		return p, cli.WithHint(fmt.Errorf("%s has nothing to back up", name), "Run `jaco status backups` to see which data has no backups.")
+		return p, cli.WithHint(fmt.Errorf("%s has nothing to back up", name),
+			"Run `jaco status backups` to see which data has no backups.")
 	}
 	return p, nil
 }

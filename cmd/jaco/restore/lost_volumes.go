@@ -226,7 +226,8 @@ func editDeployment(st *status.Status, tree *worktree.Tree, folders map[string]c
 }
 
 // newFolderRestore returns an empty edit of a deployment.
-func newFolderRestore(st *status.Status, drafts map[string]fleet.Draft, d *status.Deployment) (*composeedit.Restore, error) {
+func newFolderRestore(st *status.Status, drafts map[string]fleet.Draft,
+	d *status.Deployment) (*composeedit.Restore, error) {
 	draft, found := drafts[d.Name]
 	if !found {
 		return nil, fmt.Errorf("this clone has no deployment %s", d.DisplayName())
