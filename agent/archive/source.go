@@ -141,8 +141,9 @@ func (e *entries) Next(context.Context) (kopiafs.Entry, error) {
 		return folder{entry}, nil
 	case fs.ModeSymlink:
 		return link{entry}, nil
+	default:
+		return file{entry}, nil
 	}
-	return file{entry}, nil
 }
 
 type link struct{ sourceEntry }

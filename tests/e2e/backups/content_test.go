@@ -53,9 +53,9 @@ func TestDefaultFileBackups(t *testing.T) {
 		Ref: "sqlite:1", Binary: "/bin/dash", Files: map[string]string{"/transfers.sh": transfersScript},
 		Copies: rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), "/bin/sh", sqlite)),
 	}
+	dir := t.TempDir() // before the cluster, so that no backup writes to it while it is removed
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Images: []rig.Image{image}})
 	b := &backups{Cluster: c}
-	dir := t.TempDir()
 	host := filepath.Join(dir, "srv")
 	settings := filepath.Join(host, "settings.php")
 	c.Check(os.Mkdir(host, 0o755))

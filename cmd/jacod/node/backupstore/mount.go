@@ -56,7 +56,7 @@ func (a *Store) checkSeparate(ctx context.Context, t *desired.BackupTarget, sour
 // deviceOf returns the device of the file system that has a path, or that would have it once it is created.
 func deviceOf(path string) uint64 {
 	var stat unix.Stat_t
-	for unix.Stat(path, &stat) == unix.ENOENT && path != filepath.Dir(path) { //nolint:errorlint // a bare errno
+	for unix.Stat(path, &stat) == unix.ENOENT && path != filepath.Dir(path) {
 		path = filepath.Dir(path)
 	}
 	return stat.Dev
