@@ -45,9 +45,11 @@ func (w *world) countBackups(matches func(fakeBackup) bool) int {
 
 func TestDefaultBackupIsHourlyAndVerifiedDaily(t *testing.T) {
 	withBackups(t, onlyTarget("1", rev1, nil), func(w *world) {
-		w.advance(23*time.Hour + 45*time.Minute)
+		w.advance(6 * time.Minute)
+		w.expectStored("3 orders:read-back")
+		w.advance(23*time.Hour + 39*time.Minute)
 		isVerified := func(b fakeBackup) bool { return b.Verification.Passed() }
-		if all, verified := len(w.savedBackups()), w.countBackups(isVerified); all != 23 || verified != 1 {
+		if all, verified := len(w.savedBackups()), w.countBackups(isVerified); all != 24 || verified != 1 {
 			t.Errorf("the first day has %d backups, of which %d are verified", all, verified)
 		}
 		w.advance(3 * time.Hour)
@@ -118,7 +120,7 @@ func TestBackupBeforeUpdateHasAllWrites(t *testing.T) {
 	withBackups(t, onlyTarget("1", rev1, nil), func(w *world) {
 		update := onlyTarget("2", rev2, w.state.View().Deployments["shop"])
 		w.holdUpdate(update, false)
-		w.advance(5 * time.Minute)
+		w.advance(time.Minute)
 		w.expectStored()
 		w.archive.write("jaco_shop_data", "4 orders")
 		w.holdUpdate(update, true)

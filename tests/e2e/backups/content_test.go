@@ -53,7 +53,7 @@ func TestDefaultFileBackups(t *testing.T) {
 		Ref: "sqlite:1", Binary: "/bin/dash", Files: map[string]string{"/transfers.sh": transfersScript},
 		Copies: rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), "/bin/sh", sqlite)),
 	}
-	dir := t.TempDir() // before the cluster, so that no backup writes to it while it is removed
+	dir := t.TempDir()
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Images: []rig.Image{image}})
 	b := &backups{Cluster: c}
 	host := filepath.Join(dir, "srv")

@@ -3,8 +3,6 @@ package month
 import (
 	"slices"
 	"strings"
-
-	"github.com/jaco-sh/jaco/cluster"
 )
 
 // changeAPIKey adds an API key to the imported file that has the database's password, and then changes that key.
@@ -38,25 +36,17 @@ func changeAPIKey(m *month) {
 // rotatePassword changes the password of a database that is backed up before each update. The rollout must not wait for
 // a dump, which would log in with the old password.
 func rotatePassword(m *month) {
-	const setting = "volumes.data.x-jaco-backup.before_update"
-	m.openYAML(m.shop.file("compose.yaml")).set(setting, "true")
-	m.shop.pushApproved("Back up before updates")
-	m.shop.waitForRollout()
-
+	earlier := m.alice.Run("jaco status backup-requests")
 	before := m.shop.checkServed()
 	m.SQL(m.shop.name, "ALTER ROLE postgres PASSWORD 'rotated'")
 	m.alice.Run("echo rotated | jaco bootstrap secret " + m.shop.ownFile("secrets.sops.env") + " DB_PASSWORD")
 	m.shop.pushApproved("Rotate the database password")
 	m.shop.waitForRollout()
 	m.shop.waitForRestart(before)
-	if requests := m.alice.Run("jaco status backup-requests"); strings.Contains(requests, cluster.BeforeUpdate) {
+	if requests := m.alice.Run("jaco status backup-requests"); requests != earlier {
 		m.t.Errorf("the new password has waited for a backup:\n%s", requests)
 	}
 	undoRollbackOfPassword(m)
-
-	m.openYAML(m.shop.file("compose.yaml")).cut(setting)
-	m.shop.pushApproved("Back up only on request")
-	m.shop.waitForRollout()
 }
 
 // undoRollbackOfPassword rolls a new database password back, and then deploys it again. It follows the advice of status each time.

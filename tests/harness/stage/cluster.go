@@ -69,6 +69,9 @@ func NewCluster(t rig.TB, config ClusterConfig) *Cluster {
 	if config.Nodes == 0 {
 		config.Nodes = 3
 	}
+	// The first call registers the removal of all the test's directories, which must follow the stop of the nodes,
+	// because a backup may write to one.
+	t.TempDir()
 	c := newCluster(t, config)
 	if config.NoInit {
 		return c
