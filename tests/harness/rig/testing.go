@@ -14,6 +14,7 @@ type TB interface {
 	Fatal(args ...any)
 	Log(args ...any)
 	Context() context.Context
+	TempDir() string
 }
 
 // closeTimeout bounds the removal of a rig.
