@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -87,7 +85,6 @@ func (f *fleet) runUntilStateBackup() {
 		"deployments/crm/env/prod/jaco.yaml": "files: [compose.yaml, override.yaml]\n",
 		override:                             "volumes: {data: {}}\n",
 	})
-	f.addRecoveryKeys()
 	f.SQL("shop", "INSERT INTO rows SELECT generate_series(1, 40)")
 	f.write("old", "files", "crm")
 	f.request("backup/shop/first", "backup/files/first", "backup/crm@prod/first")
@@ -102,24 +99,6 @@ func (f *fleet) runUntilStateBackup() {
 	now := time.Now()
 	f.deploy(map[string]string{"cluster.yaml": f.clusterFile("s3", "a new password")})
 	awaitStateBackups(f.Cluster, now)
-}
-
-// addRecoveryKeys follows the warning of jaco status.
-func (f *fleet) addRecoveryKeys() {
-	f.t.Helper()
-	alice := f.NewShell(f.t, f.Any(), f.Alice, f.Repo)
-	advice := regexp.MustCompile(`jaco status cluster --patch.*`)
-	command := advice.FindString(alice.Run("jaco status"))
-	if command == "" {
-		f.t.Fatalf("status does not ask for recovery keys:\n%s", alice.Run("jaco status"))
-	}
-	f.t.Logf("$ %s\n%s", command, alice.Run(command))
-	patched := alice.Run("cat cluster.yaml")
-	f.deploy(map[string]string{"cluster.yaml": patched})
-	if out := alice.Run("jaco status --wait >/dev/null && jaco status"); advice.MatchString(out) {
-		f.t.Errorf("the warning remains after its patch:\n%s", out)
-	}
-	f.recoveryKeys = rig.Must[*desired.Cluster](f.t)(desired.ParseCluster([]byte(patched))).Backup.RecoveryKeys
 }
 
 // awaitRecoveryFile waits until alice's key opens the backups in a target that holds only volumes. It then

@@ -20,8 +20,6 @@ type targets struct {
 	s3        *rig.S3
 	ssh       *rig.GitSSH
 	directory string
-	// recoveryKeys is the value of backup.recovery_keys, or nil.
-	recoveryKeys []string
 }
 
 func newTargets(t *testing.T, c *stage.Cluster) *targets {
@@ -62,9 +60,6 @@ func (p *targets) clusterFile(to, password string) string {
 		all[to]["password"] = encrypt(password)
 	}
 	section := map[string]any{"targets": all, "cluster": map[string]any{"to": to, "schedule": never}}
-	if p.recoveryKeys != nil {
-		section["recovery_keys"] = p.recoveryKeys
-	}
 	return p.marshal(map[string]any{"backup": section})
 }
 
