@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -181,6 +182,26 @@ func TestFailingDumpDoesNotBlockItsRepair(t *testing.T) {
 		w.advance(time.Minute)
 		if r := w.lastResult(); !r.Done() || strings.HasPrefix(w.savedBackups()[0].text, "dump") {
 			t.Errorf("saved %+v, reported %+v", w.savedBackups(), r)
+		}
+	})
+}
+
+// TestFailureEndsWithoutItsRequest drops an update whose backup has failed, and repairs the target.
+func TestFailureEndsWithoutItsRequest(t *testing.T) {
+	withBackups(t, onlyTarget("1", rev1, nil), func(w *world) {
+		w.advance(10 * time.Minute)
+		running := w.state.View()
+		w.archive.breaks("main", errors.New("the target is full"))
+		w.holdUpdate(onlyTarget("2", rev2, running.Deployments["shop"]), true)
+		w.advance(30 * time.Second)
+		w.state.accept(running)
+		w.archive.breaks("main", nil)
+		if w.backup().Problem == "" {
+			t.Fatal("the backup has not failed")
+		}
+		w.advance(20 * time.Minute)
+		if problem := w.backup().Problem; problem != "" {
+			t.Errorf("status still shows %q", problem)
 		}
 	})
 }

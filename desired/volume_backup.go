@@ -3,6 +3,7 @@ package desired
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,6 +45,8 @@ type VolumeBackup struct {
 	BeforeUpdate bool `json:",omitempty"`
 	// DefaultBeforeUpdate is set if the file does not set BeforeUpdate.
 	DefaultBeforeUpdate bool `json:",omitempty"`
+	// SkipUpdateFrom is the start of a revision's ID. An update that replaces this revision waits for no backup.
+	SkipUpdateFrom string `json:",omitempty"`
 	// KeepOnDemand overrides the default of OnDemandRetention if it is not zero.
 	KeepOnDemand time.Duration `json:",omitempty"`
 	// IsImplicit is set if the volume has no x-jaco-backup; see Deployment.WithDefaultBackups.
@@ -97,6 +100,7 @@ func backupFields() []field {
 		{"keep.last", ""}, {"keep.hourly", ""}, {"keep.daily", ""},
 		{"keep.weekly", ""}, {"keep.monthly", ""}, {"keep.yearly", ""},
 		{"before_update", "`false`: a rollout does not [wait for a backup](../data/backups.md#backups-before-an-update)"},
+		{"skip_update_from", "the ID of the running revision: only the update that replaces it waits for no backup"},
 		{"keep_on_demand", "how long a backup requested by a tag or by `before_update` is exempt from `keep`, such as `30d` or `12h`; default `14d`"},
 		{"verify", "how a backup is verified after a test restore"}, {"verify.service", "default: the service that writes to the volume"},
 		{"verify.restore", "a command that loads a dump from its standard input"}, {"verify.restore.[]", ""},
@@ -112,6 +116,8 @@ func backupFields() []field {
 func (b *builder) extension(volume, name string) *entry {
 	return b.tree.child("volumes").child(volume).get(name)
 }
+
+var revisionPrefix = regexp.MustCompile(`^[0-9a-f]{12,64}$`)
 
 // backupNone is the value of x-jaco-backup that turns the default backups off.
 const backupNone = "none"
@@ -149,6 +155,11 @@ func readVolumeBackup(e *entry, at string, rep *report) *VolumeBackup {
 	maps.Copy(fields, map[string]func(entry, string){
 		"pause":    func(e entry, name string) { plan.Pause = rep.boolean(e.value, name) },
 		"database": func(e entry, name string) { plan.Database = readDatabase(e.value, name, rep) },
+		"skip_update_from": func(e entry, name string) {
+			if plan.SkipUpdateFrom, _ = rep.text(e.value, name); !revisionPrefix.MatchString(plan.SkipUpdateFrom) {
+				rep.addf(e.line, name, "must be at least 12 digits of the running revision's ID, as jaco status prints it")
+			}
+		},
 		"before_update": func(e entry, name string) {
 			plan.BeforeUpdate = rep.boolean(e.value, name)
 			plan.DefaultBeforeUpdate = false

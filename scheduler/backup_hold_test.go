@@ -85,7 +85,7 @@ func TestBeforeUpdateHoldsTheDeployment(t *testing.T) {
 
 			m.result(revision, "the target is full")
 			m.expect("after a failed backup", "v1-db:1 v1-web:1 v2-blog:1")
-			m.expectHealth(status.HealthDegraded, "the target is full", "before_update: false")
+			m.expectHealth(status.HealthDegraded, "the target is full", "skip_update_from")
 			if m.startsOf("v2-migrate") > 0 || m.get(t, "shop", "db", 1).ID != replica || m.statuses["shop"].Converged == revision {
 				t.Fatalf("the revision did not wait: started %v", m.created)
 			}
@@ -205,6 +205,20 @@ func TestBeforeUpdateCanBeTurnedOff(t *testing.T) {
 	m.expect("while the dump fails", "v1-blog:1 v1-db:1 v1-web:1")
 	m.commit("v2", "v1", "v1", func(v *desired.Volume) { v.Backup.BeforeUpdate = false })
 	m.expect("with before_update: false", "v1-blog:1 v1-web:1 v2-db:1")
+}
+
+// TestAdviceSkipsOnlyOneBackup applies the advice for a failing backup, and leaves the setting in the file.
+func TestAdviceSkipsOnlyOneBackup(t *testing.T) {
+	m := newHoldSim(t)
+	m.result(m.commit("v2", "v1", "v1"), "the target is full")
+	m.settled(t)
+	_, advice, _ := strings.Cut(Health(m.input())[1].Reason, `skip_update_from: "`)
+	running, _, _ := strings.Cut(advice, `"`)
+	skip := func(v *desired.Volume) { v.Backup.SkipUpdateFrom = running }
+	m.commit("v2", "v1", "v1", skip)
+	m.expect("after the advice", "v1-blog:1 v1-web:1 v2-db:1")
+	m.commit("v3", "v1", "v1", skip)
+	m.expect("with the next update", "v1-blog:1 v1-web:1 v2-db:1")
 }
 
 func TestBeforeUpdateWhileTheNodeIsLost(t *testing.T) {

@@ -131,7 +131,8 @@ func (rs *rollbacks) describeRollback(a *verified.Accepted, d cluster.Deployment
 		case active(last) && !last.Stop:
 			parts = append(parts, waitingForRun(last, true))
 		default:
-			parts = append(parts, fmt.Sprintf("the migration %s of revision %s has run, and its changes are not undone (see jaco status jobs)",
+			parts = append(parts, fmt.Sprintf("the migration %s of revision %s has run, and its changes are not undone (see jaco status jobs); "+
+				"to undo them, restore the backup from before the update (see jaco status backups)",
 				s.key.Service, last.Revision.Short()))
 		}
 	}

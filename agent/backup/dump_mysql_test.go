@@ -69,7 +69,8 @@ func (m mysql) start(t *testing.T, password, database, initScript string) *serve
 	s.run("cat >password", password+"\n")
 	s.run("cat >.my.cnf", "[client]\nsocket="+s.home+"/socket\n")
 	s.run(m.install, "")
-	s.start("mysqld"+mysqlOptions+" --skip-networking --socket=$HOME/socket --loose-mysqlx=0", "mysql -u root -e 'DO 1'")
+	const serverOptions = " --skip-networking --skip-name-resolve --socket=$HOME/socket --loose-mysqlx=0"
+	s.start("mysqld"+mysqlOptions+serverOptions, "mysql -u root -e 'DO 1'")
 	s.run("mysql -u root", fmt.Sprintf("ALTER USER root@localhost IDENTIFIED BY '%s'; CREATE DATABASE %s; USE %[2]s; %s",
 		password, database, initScript))
 	return s

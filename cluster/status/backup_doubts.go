@@ -3,6 +3,8 @@ package status
 import (
 	"slices"
 	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // Doubt is a reason why a restore of the selected backup may not return the data that the user wants. The restore
@@ -31,6 +33,13 @@ func (s *Backup) Doubts(chosen *BackupEntry, isLatest bool) (doubts []Doubt) {
 			Instead:     s.newestGood(func(e *BackupEntry) bool { return !e.OtherCopy }).At,
 			InsteadName: "the last backup of the current data",
 		})
+	}
+	for _, w := range s.Warnings {
+		larger := s.newestGood(func(e *BackupEntry) bool { return e.At.Equal(w.Baseline) && !e.OtherCopy })
+		hasShrunk := chosen.At.After(larger.At) && chosen.Size < larger.Size/2
+		if w.Kind == cluster.BackupShrank && hasShrunk {
+			doubts = append(doubts, Doubt{Text: w.Message, Instead: larger.At, InsteadName: "the last backup from before that"})
+		}
 	}
 	if !isLatest {
 		return doubts

@@ -156,9 +156,9 @@ func restoreDoubts(
 ) []status.Doubt {
 	describe := func(e *cluster.BackupEntry) status.BackupEntry {
 		isOther := e.RelationTo(live) == cluster.RelationOther
-		return status.BackupEntry{At: e.At, Cluster: e.Cluster, Verification: e.Verification, OtherCopy: isOther}
+		return status.BackupEntry{At: e.At, Size: e.Size, Cluster: e.Cluster, Verification: e.Verification, OtherCopy: isOther}
 	}
-	var listed status.Backup
+	listed := status.Backup{Warnings: record.Warnings}
 	for _, e := range record.Listed() {
 		listed.Entries = append(listed.Entries, describe(&e))
 	}

@@ -72,10 +72,12 @@ save() {
 }
 
 # save_accounts prints the roles and users, and then their grants. A role of MariaDB has no host, and a role of MySQL
-# is locked. The image recreates the accounts that are left out.
+# is locked. The image recreates the system accounts, which are left out. So are the accounts that the server ignores
+# because it resolves no host names.
 save_accounts() {
 	accounts="FROM (SELECT *, CONCAT(QUOTE(user), IF(host = '', '', CONCAT('@', QUOTE(host)))) AS account FROM mysql.user) u
-		WHERE user NOT IN ('mariadb.sys', 'mysql.sys', 'mysql.session', 'mysql.infoschema')"
+		WHERE user NOT IN ('mariadb.sys', 'mysql.sys', 'mysql.session', 'mysql.infoschema')
+		AND (NOT @@skip_name_resolve OR host REGEXP '^(localhost|[0-9.]*)\$|[:%_/]')"
 	order="ORDER BY /*!80017 account_locked = 'N', */ host <> '', user, host"
 	# The privileges of root have other names in each version.
 	statements=$(query "

@@ -71,7 +71,7 @@ func TestBackupsOnDemand(t *testing.T) {
 	held := c.Commit(map[string]string{stage.Path("shop"): guarded("two", "broken")})
 	c.Push()
 	await(held, status.BackupRequestFailed)
-	if out := c.Any().Jaco("status", "-o", "wide"); !strings.Contains(out, "before_update: false") || !slices.Equal(web(), old) {
+	if out := c.Any().Jaco("status", "-o", "wide"); !strings.Contains(out, "skip_update_from") || !slices.Equal(web(), old) {
 		t.Errorf("the update did not wait, or status does not show the remedy:\n%s", out)
 	}
 
