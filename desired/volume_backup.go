@@ -204,7 +204,8 @@ func readVolumeBackup(e *entry, at string, rep *report) *VolumeBackup {
 		rep.addf(e.line, at+".verify.restore",
 			"must be set when dump is used: the command that loads the dump from its standard input, such as [pg_restore, -U, app, -d, app]")
 	case plan.Dump == nil && plan.Restore != nil:
-		rep.addf(e.line, at+".verify.restore", "only allowed with dump, because files and built-in dumps are restored without a command")
+		rep.addf(e.line, at+".verify.restore",
+			"only allowed with dump, because files and built-in dumps are restored without a command")
 	case plan.IsDump() && plan.Pause:
 		rep.addf(e.line, at+".pause", "cannot be combined with a dump, which needs a running container; remove one of the two")
 	}

@@ -228,7 +228,8 @@ func backupStateText(state status.BackupState) string {
 // renderBackupSummary prints one line per volume and host path, followed by the warnings.
 func renderBackupSummary(out io.Writer, c *status.Cluster, volumes []status.Backup, unprotected []status.Unprotected, wide bool) error {
 	if len(volumes)+len(unprotected) == 0 {
-		_, err := fmt.Fprintln(out, "Nothing is backed up. Add a target under `backup.targets` in cluster.yaml (docs/data/backups.md).")
+		_, err := fmt.Fprintln(out,
+			"Nothing is backed up. Add a target under `backup.targets` in cluster.yaml (docs/data/backups.md).")
 		return err
 	}
 	t := terminal.NewTable(out, "VOLUME", "NODE", "TARGET", "STATE", "LAST", "DURATION", "SIZE", "ADDED", "VERIFIED", "NEXT", "REASON")
