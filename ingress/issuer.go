@@ -210,7 +210,7 @@ func (i *issuer) placeOrder(ctx context.Context, from directories, request *x509
 	// unavailable, continue with the production CA.
 	if from.staging != nil && !order.Staged && (order.Failures > 0 || !i.hasCertificate(ctx, name)) {
 		err := issueStaging(ctx, from.staging, request)
-		if errors.As(err, new(*dns01.Error)) {
+		if _, ok := errors.AsType[*dns01.Error](err); ok {
 			return i.failEarly(name, order, err), nil, err
 		}
 		if isRejection(err) {
@@ -220,7 +220,7 @@ func (i *issuer) placeOrder(ctx context.Context, from directories, request *x509
 		order.Staged = true
 	}
 	certificate, err := i.issueReplacing(ctx, from.production, request)
-	if errors.As(err, new(*dns01.Error)) {
+	if _, ok := errors.AsType[*dns01.Error](err); ok {
 		return i.failEarly(name, order, err), nil, err
 	}
 	if err != nil {

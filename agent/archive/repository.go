@@ -86,7 +86,7 @@ func (w *worker) open(ctx context.Context, create bool) (repo.DirectRepository, 
 	if errors.Is(err, repo.ErrInvalidPassword) {
 		return nil, ErrPassword
 	}
-	if errors.As(err, new(*fs.PathError)) { // must be a local file: errors from the target never wrap a PathError
+	if _, ok := errors.AsType[*fs.PathError](err); ok { // a local file: errors from the target never wrap a PathError
 		return nil, fmt.Errorf("open the local cache of the repository: %w", err)
 	}
 	if err != nil {

@@ -201,9 +201,9 @@ func (t *target) explain(err error) error {
 
 // classify returns the sentinel for a storage failure.
 func (t *target) classify(err error) error {
-	var s3Error minio.ErrorResponse
-	var hostKey *knownhosts.KeyError
-	var urlError *url.Error
+	s3Error, isS3Error := errors.AsType[minio.ErrorResponse](err)
+	_, isWrongHostKey := errors.AsType[*knownhosts.KeyError](err)
+	_, isURLError := errors.AsType[*url.Error](err)
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return ErrFull
@@ -211,12 +211,13 @@ func (t *target) classify(err error) error {
 		return ErrReadOnly
 	case errors.Is(err, syscall.EIO) && !t.networkMount:
 		return ErrDamaged
-	case errors.Is(err, blob.ErrInvalidCredentials), errors.As(err, &hostKey), strings.Contains(err.Error(), "ssh: unable to authenticate"),
+	case errors.Is(err, blob.ErrInvalidCredentials), isWrongHostKey,
+		strings.Contains(err.Error(), "ssh: unable to authenticate"),
 		strings.Contains(err.Error(), "error parsing private key"):
 		return ErrRefused
-	case errors.As(err, &urlError):
+	case isURLError:
 		return ErrUnreachable
-	case errors.As(err, &s3Error):
+	case isS3Error:
 		return classifyS3(s3Error)
 	}
 	return ErrUnreachable

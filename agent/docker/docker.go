@@ -261,7 +261,7 @@ func (e *Engine) remove(ctx context.Context, id string, kill bool) error {
 // ErrNotFound for that response, or ErrUnavailable for transport errors and timeouts. Other errors
 // get no sentinel.
 func translate(err error) error {
-	var neterr net.Error
+	_, isNetworkError := errors.AsType[net.Error](err)
 	switch {
 	case err == nil || errors.Is(err, context.Canceled):
 		return err
@@ -270,7 +270,7 @@ func translate(err error) error {
 	case cerrdefs.IsConflict(err):
 		return engineError{engine.ErrConflict, err}
 	case client.IsErrConnectionFailed(err), errors.Is(err, context.DeadlineExceeded), errors.Is(err, io.EOF),
-		errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &neterr):
+		errors.Is(err, io.ErrUnexpectedEOF), isNetworkError:
 		return engineError{engine.ErrUnavailable, err}
 	case mentionsNoSpace(err):
 		return engineError{engine.ErrNoSpace, err}

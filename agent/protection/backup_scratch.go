@@ -54,7 +54,8 @@ func isBadBackup(err error) bool {
 	if errors.Is(err, backup.ErrTargetUnavailable) || errors.Is(err, engine.ErrUnavailable) {
 		return false
 	}
-	return errors.Is(err, backup.ErrDamaged) || errors.As(err, new(badBackupError))
+	_, isBad := errors.AsType[badBackupError](err)
+	return isBad || errors.Is(err, backup.ErrDamaged)
 }
 
 // scratch restores backups, either into a service's new volume or into a temporary volume for
@@ -125,7 +126,7 @@ func (s *scratch) verify(ctx context.Context, r *backup.Run, saved *backup.Info)
 	}
 	to := restoration{name: r.Name, target: r.Target, volume: r.Volume, accepted: r.Accepted, into: name, container: name, checks: true}
 	err := s.restore(ctx, &to, saved)
-	if errors.As(err, new(badBackupError)) && s.RecentOOMKill(time.Now()) {
+	if _, isBad := errors.AsType[badBackupError](err); isBad && s.RecentOOMKill(time.Now()) {
 		return fmt.Errorf("a process on node %s ran out of memory, so add memory or raise the service's limit: %s",
 			s.cfg.Node, engine.ErrorReason(err))
 	}

@@ -93,7 +93,8 @@ func (p *preparer) restoreVolume(ctx context.Context, s *Start, v *Volume, recor
 	v.Labels[engine.LabelRestored] = saved.At.UTC().Format(time.RFC3339)
 	if err := p.fill(ctx, v, record.Generation, func() error { return p.scratch.restore(ctx, r, saved) }); err != nil {
 		p.discardRestore(ctx, v.Name)
-		if err = restoreError(ctx, name, err); errors.As(err, new(*retry.FinalError)) {
+		err = restoreError(ctx, name, err)
+		if _, isFinal := errors.AsType[*retry.FinalError](err); isFinal {
 			p.choices.forget(v.Name)
 		}
 		return nil, err

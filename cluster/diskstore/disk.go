@@ -54,8 +54,7 @@ func readThrough(path string, timeout time.Duration) (err error) {
 			return file, err
 		}})
 	if err != nil {
-		var errno syscall.Errno
-		if errors.As(err, &errno) || errors.Is(err, berrors.ErrTimeout) {
+		if _, isErrno := errors.AsType[syscall.Errno](err); isErrno || errors.Is(err, berrors.ErrTimeout) {
 			return err
 		}
 		return fmt.Errorf("%w: %w", cluster.ErrCorrupt, err)

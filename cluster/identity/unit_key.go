@@ -147,11 +147,10 @@ func (k *UnitKey) Open(armored string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: larger than %d bytes", ErrBadArmor, MaxUnitPlaintext)
 	}
 	r, err := age.Decrypt(armor.NewReader(strings.NewReader(strings.TrimSpace(armored)+"\n")), ageIdentities(k.identities)...)
-	var noMatch *age.NoIdentityMatchError
-	switch {
-	case errors.As(err, &noMatch):
+	if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
 		return nil, fmt.Errorf("%w %s", ErrWrongRecipient, k.Recipient())
-	case err != nil:
+	}
+	if err != nil {
 		return nil, ErrBadArmor
 	}
 	var out bytes.Buffer

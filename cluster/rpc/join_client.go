@@ -190,7 +190,7 @@ func adviceFor(refused error) string {
 // explainConnection describes a connection failure. The parameter cause is the error of the
 // connection attempt, or nil if the connection was established and then broke.
 func explainConnection(server string, cause error, message string) error {
-	var record tls.RecordHeaderError
+	_, isNotTLS := errors.AsType[tls.RecordHeaderError](cause)
 	switch {
 	case cause == nil:
 		return fmt.Errorf("%s: %w: the connection broke, or the server has too many connections; try again (%s)", server, ErrUnreachable, message)
@@ -200,7 +200,7 @@ func explainConnection(server string, cause error, message string) error {
 		return fmt.Errorf("%s: %w", server, cause)
 	case errors.Is(cause, identity.ErrBadCertificate):
 		return fmt.Errorf("%s: %w: another machine may be impersonating the server", server, cause)
-	case errors.As(cause, &record), errors.Is(cause, identity.ErrProtocol), strings.Contains(cause.Error(), "no application protocol"),
+	case isNotTLS, errors.Is(cause, identity.ErrProtocol), strings.Contains(cause.Error(), "no application protocol"),
 		strings.Contains(cause.Error(), "protocol version not supported"):
 		return fmt.Errorf("%s: %w: use the port of `listen` in the other node's jacod.yaml, 7000 by default (%w)", server, ErrNotJaco, cause)
 	case errors.Is(cause, io.EOF), errors.Is(cause, syscall.ECONNRESET):

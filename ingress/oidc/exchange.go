@@ -106,7 +106,8 @@ func redeem(ctx context.Context, config *oauth2.Config, code, verifier string) (
 	for _, style := range []oauth2.AuthStyle{oauth2.AuthStyleInHeader, oauth2.AuthStyleInParams} {
 		config.Endpoint.AuthStyle = style
 		token, err := config.Exchange(ctx, code, oauth2.VerifierOption(verifier))
-		if !errors.As(err, &refusal) || refusal.Response.StatusCode >= 500 {
+		refusal, _ = errors.AsType[*oauth2.RetrieveError](err)
+		if refusal == nil || refusal.Response.StatusCode >= 500 {
 			return token, err
 		}
 		if !refusesClient(refusal) && refusal.ErrorCode != "invalid_request" {

@@ -258,11 +258,11 @@ func exchangeSockets(ctx context.Context, protocol string, m *dns.Msg, upstream 
 		if err == nil && isReplyTo(answer, m) {
 			return answer, nil
 		}
-		var network net.Error
+		_, isNetworkError := errors.AsType[net.Error](err)
 		switch {
 		case err == nil && protocol == "tcp":
 			return nil, fmt.Errorf("query %s: %w", upstream, errMismatch)
-		case err != nil && (protocol == "tcp" || errors.As(err, &network)):
+		case err != nil && (protocol == "tcp" || isNetworkError):
 			return nil, fmt.Errorf("query %s: %w", upstream, err)
 		}
 		// Ignore a stray or forged packet. The real answer may still arrive.

@@ -123,11 +123,10 @@ func (k *kernel) route(p netip.Prefix) *netlink.Route {
 // linkByName returns the named interface, or nil if it does not exist.
 func linkByName(name string) (*netlink.LinkAttrs, error) {
 	link, err := netlink.LinkByName(name)
-	var missing netlink.LinkNotFoundError
-	switch {
-	case errors.As(err, &missing):
+	if _, isMissing := errors.AsType[netlink.LinkNotFoundError](err); isMissing {
 		return nil, nil
-	case err != nil:
+	}
+	if err != nil {
 		return nil, fmt.Errorf("read interface %s: %w", name, err)
 	}
 	return link.Attrs(), nil

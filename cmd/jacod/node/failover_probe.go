@@ -118,6 +118,6 @@ func (m *member) machineUnreachable(ctx context.Context, node string) bool {
 
 // isHostDown reports whether a dial error is a timeout or an unreachable host.
 func isHostDown(err error) bool {
-	var timeout net.Error
-	return errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, syscall.EHOSTUNREACH)
+	networkError, ok := errors.AsType[net.Error](err)
+	return ok && networkError.Timeout() || errors.Is(err, syscall.EHOSTUNREACH)
 }
