@@ -22,6 +22,9 @@ func NewBacking(driver string, options map[string]string) Backing {
 	return Backing{Driver: cmp.Or(driver, "local"), Device: device}
 }
 
+// IsMountedOnDemand reports whether Docker mounts the volume's storage only while a container uses it.
+func (b Backing) IsMountedOnDemand() bool { return b.Contradicts(NewBacking("", nil)) }
+
 // Contradicts reports whether b is known, and differs from the declared backing.
 func (b Backing) Contradicts(declared Backing) bool { return b.Driver != "" && b != declared }
 

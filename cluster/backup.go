@@ -192,13 +192,14 @@ func (r *decoder) backup(m *jacov1.Backup) Backup {
 }
 
 // checkBackupOwner checks that a node which reports a backup holds the volume's live copy (the copy
-// that services use), or the host path. The error wraps ErrConflict.
+// that services use), or the host path, or reports its own copy. The error wraps ErrConflict.
 //
 // The state machine cannot read compose files, so it cannot always map a name to a volume. Two
 // other checks cover that gap: the leader, which has the files, calls HoldsVolume before proposing,
 // and readers call Backup.Describes.
 func (t *applier) checkBackupOwner(node, engine string, name DataName) error {
-	if t.holdsPathOf(node, engine, name) {
+	isOwnCopy := t.rules().backsUpCopies && desired.IsCopyOn(name.Volume, node)
+	if isOwnCopy || t.holdsPathOf(node, engine, name) {
 		return nil
 	}
 	live := t.liveCopy(engine)

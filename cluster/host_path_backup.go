@@ -27,20 +27,33 @@ func LivePath(records []HostPath, deployment string, p *desired.BackedUpPath) *H
 // BackupSource returns the copy from which a volume or host path is backed up, or nil if no node has its
 // data. For a host path, only Node, DockerName, State and HasData are set.
 func BackupSource(all []Volume, paths []HostPath, deployment string, v *desired.Volume) *Volume {
-	if v.HostPath == nil {
-		return LiveCopy(all, v.EngineName(deployment))
+	engine := v.EngineName(deployment)
+	switch {
+	case v.HostPath == nil:
+		return LiveCopy(CopiesOf(all, v), engine)
+	case v.Copy != nil:
+		return &Volume{Node: v.Copy.Node, DockerName: engine, State: VolumePresent, HasData: true}
 	}
 	h := LivePath(paths, deployment, v.HostPath)
 	if h == nil || !h.HadData() || h.Claim == 0 {
 		return nil
 	}
-	return &Volume{Node: h.Node, DockerName: v.EngineName(deployment), State: VolumePresent, HasData: true}
+	return &Volume{Node: h.Node, DockerName: engine, State: VolumePresent, HasData: true}
+}
+
+// CopiesOf returns the records among which the backup v finds its source. For the backup of one node's copy, those are
+// that node's records.
+func CopiesOf(all []Volume, v *desired.Volume) []Volume {
+	if v.Copy == nil {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(c Volume) bool { return c.Node != v.Copy.Node })
 }
 
 // HasNothingToBackUp reports whether v is a host path that never had data: a socket, pipe or device, or an empty path
 // without backups.
 func HasNothingToBackUp(v *desired.Volume, deployment string, s *Snapshot) bool {
-	if v.HostPath == nil {
+	if v.HostPath == nil || v.Copy != nil {
 		return false
 	}
 	live := LivePath(s.HostPaths(), deployment, v.HostPath)

@@ -50,6 +50,8 @@ type applyRules struct {
 	moveEndsGiveUp bool
 	// backsUpHostPaths accepts the backup reports of host paths.
 	backsUpHostPaths bool
+	// backsUpCopies accepts the backup reports of each node's own copy.
+	backsUpCopies bool
 	// keepsClockTimes enables applier.clockTime.
 	keepsClockTimes bool
 }
@@ -66,6 +68,7 @@ func applyRulesOf(format uint32) applyRules {
 		limitsRequestsPerSigner: format >= FormatRelease4,
 		moveEndsGiveUp:          format >= FormatRelease4,
 		backsUpHostPaths:        format >= FormatRelease5,
+		backsUpCopies:           format >= FormatRelease9,
 		keepsClockTimes:         format >= FormatRelease6,
 	}
 }

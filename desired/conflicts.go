@@ -29,16 +29,16 @@ const (
 )
 
 // Volume returns the volume with the given name in the compose file, or nil. It also finds the elements of
-// Service.PathBackups and UnnamedBackups.
+// Service.PathBackups and FoundBackups.
 func (d *Deployment) Volume(name string) *Volume {
 	for i := range d.Volumes {
 		if d.Volumes[i].Name == name {
 			return &d.Volumes[i]
 		}
 	}
-	for i := range d.UnnamedBackups {
-		if d.UnnamedBackups[i].Name == name {
-			return &d.UnnamedBackups[i]
+	for i := range d.FoundBackups {
+		if d.FoundBackups[i].Name == name {
+			return &d.FoundBackups[i]
 		}
 	}
 	for i := 0; i < len(d.Services) && strings.HasPrefix(name, hostPathPrefix); i++ {

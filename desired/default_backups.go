@@ -44,6 +44,9 @@ func (d *Deployment) chooseMethod(v *Volume) (runsCommands bool) {
 	plan := v.Backup
 	kind, service := d.DatabaseIn(v)
 	if !plan.HasMethod {
+		if d.hasCopyPerNode(v) { // a member of a database cluster cannot load a dump without the other members
+			kind = ""
+		}
 		plan.Database = kind
 		plan.Pause = kind == ""
 	}
@@ -63,12 +66,24 @@ type BackupContext struct {
 	Cluster *Cluster
 	// SavedElsewhere lists the Docker volumes whose backups another deployment decides.
 	SavedElsewhere []string
-	Unnamed        []UnnamedVolume // of this deployment
+	FoundData
+}
+
+// FoundData describes the data of a deployment that only the cluster's state lists.
+type FoundData struct {
+	Unnamed []UnnamedVolume
+	// VolumeNodes lists the nodes that have a copy, by Docker volume. ServiceNodes lists the nodes on which a
+	// service may have written to host paths. Both are needed only if Deployment.HasCopiesPerNode.
+	VolumeNodes  map[string][]string
+	ServiceNodes map[string][]string
 }
 
 // AssumedTarget returns the context in which a command can edit a deployment without reading cluster.yaml.
 func AssumedTarget(unnamed []UnnamedVolume) BackupContext {
-	return BackupContext{Cluster: &Cluster{Backup: &Backup{Targets: make([]BackupTarget, 1)}}, Unnamed: unnamed}
+	return BackupContext{
+		Cluster:   &Cluster{Backup: &Backup{Targets: make([]BackupTarget, 1)}},
+		FoundData: FoundData{Unnamed: unnamed},
+	}
 }
 
 // MayBeBackedUp reports whether a volume of d is backed up if the cluster has a target.
@@ -77,28 +92,35 @@ func (v *Volume) MayBeBackedUp(d *Deployment) bool {
 }
 
 // WithDefaultBackups returns d with the default backup for each volume and writable host path of production that has
-// no x-jaco-backup, if the cluster has a target. It replaces the result of an earlier call, and returns d itself if
-// there is nothing to change.
+// no x-jaco-backup, if the cluster has a target. It also adds the backups of each node's copies. It replaces the result
+// of an earlier call, and returns d itself if there is nothing to change.
 func (d *Deployment) WithDefaultBackups(in BackupContext) *Deployment {
 	if d == nil {
 		return nil
 	}
-	hadDefaults := slices.ContainsFunc(d.BackedUp(), hasImplicitBackup)
 	getsDefaults := in.Cluster.HasBackupTarget() && d.IsProduction()
-	if !hadDefaults && !getsDefaults {
+	mayChange := getsDefaults || len(d.CopySettings) > 0
+	if !mayChange && !d.hasAddedBackups() {
 		return d
 	}
 	defaults := newBackupDefaults(in, d)
-	out := defaults.d
+	for i := range d.CopySettings {
+		defaults.addCopies(&d.CopySettings[i])
+	}
 	if getsDefaults {
 		defaults.addToVolumes()
 		defaults.addToPaths()
 		defaults.addToUnnamed()
 	}
-	if !hadDefaults && !slices.ContainsFunc(out.BackedUp(), hasImplicitBackup) {
+	if !d.hasAddedBackups() && !defaults.d.hasAddedBackups() {
 		return d
 	}
-	return out
+	return defaults.d
+}
+
+// hasAddedBackups reports whether WithDefaultBackups has added a backup.
+func (d *Deployment) hasAddedBackups() bool {
+	return len(d.FoundBackups) > 0 || slices.ContainsFunc(d.BackedUp(), hasImplicitBackup)
 }
 
 func hasImplicitBackup(v *Volume) bool { return v.Backup != nil && v.Backup.IsImplicit }
@@ -119,7 +141,7 @@ func newBackupDefaults(in BackupContext, d *Deployment) backupDefaults {
 	out := *d
 	out.Volumes = slices.Clone(d.Volumes)
 	out.Services = slices.Clone(d.Services)
-	out.UnnamedBackups = nil
+	out.FoundBackups = nil
 	for i := range out.Volumes {
 		if v := &out.Volumes[i]; hasImplicitBackup(v) {
 			v.Backup = nil
@@ -135,27 +157,48 @@ func newBackupDefaults(in BackupContext, d *Deployment) backupDefaults {
 func (b backupDefaults) addToVolumes() {
 	for i := range b.d.Volumes {
 		v := &b.d.Volumes[i]
-		isDecided := v.HasBackupSetting() || slices.Contains(b.SavedElsewhere, v.EngineName(b.d.Name))
-		if !isDecided && b.isReadable(v) && !b.hasCopyPerReplica(v) {
+		hasSetting := v.HasBackupSetting() || b.d.hasCopySetting(v.Name)
+		switch {
+		case hasSetting, slices.Contains(b.SavedElsewhere, v.EngineName(b.d.Name)), !b.isReadable(v):
+		case b.d.hasCopyPerNode(v):
+			each := *v
+			b.set(&each)
+			b.addCopies(&each)
+		default:
 			b.set(v)
 		}
 	}
 }
 
+// addToPaths starts with the services that span nodes, so that their paths are backed up on every node.
 func (b backupDefaults) addToPaths() {
-	for i := range b.d.Services {
-		s := &b.d.Services[i]
-		for _, m := range s.Container.Mounts {
-			if m.Kind != BindMount || m.ReadOnly {
-				continue
+	added := map[string]bool{}
+	for _, spansNodes := range []bool{true, false} {
+		for i := range b.d.Services {
+			if s := &b.d.Services[i]; b.d.spansNodes(s) == spansNodes {
+				b.addToPathsOf(s, added)
 			}
-			name := HostPathName(m.Source)
-			isDecided := b.d.Volume(name) != nil || b.d.DeclinesBackup(m)
-			if isDecided || b.d.spansNodes(s) || !b.holdsData(m.Source) {
-				continue
-			}
-			v := Volume{Name: name, HostPath: &BackedUpPath{Path: m.Source, Service: s.Name, Target: m.Target}}
-			b.set(&v)
+		}
+	}
+}
+
+// addToPathsOf skips the host paths in the map added, and extends that map.
+func (b backupDefaults) addToPathsOf(s *Service, added map[string]bool) {
+	for _, m := range s.Container.Mounts {
+		if m.Kind != BindMount || m.ReadOnly {
+			continue
+		}
+		name := HostPathName(m.Source)
+		hasSetting := b.d.Volume(name) != nil || b.d.hasCopySetting(name) || b.d.DeclinesBackup(m)
+		if hasSetting || added[name] || !b.holdsData(m.Source) {
+			continue
+		}
+		added[name] = true
+		v := Volume{Name: name, HostPath: &BackedUpPath{Path: m.Source, Service: s.Name, Target: m.Target}}
+		b.set(&v)
+		if b.d.hasCopyPerNode(&v) {
+			b.addCopies(&v)
+		} else {
 			s.PathBackups = append(s.PathBackups, v)
 		}
 	}
@@ -167,22 +210,17 @@ func (b backupDefaults) set(v *Volume) {
 	b.d.chooseMethod(v)
 }
 
-// isReadable reports whether a volume's files are on a node's own disk, or its data can be dumped.
+// isReadable reports whether a volume holds data of the deployment that a node can read. Docker mounts a volume with
+// its own storage only while a container uses it. Like a host path, it counts as data only if a service writes to it.
 func (b backupDefaults) isReadable(v *Volume) bool {
-	if path := b.d.BoundPath(v.Name); path != "" {
-		return b.holdsData(path)
+	if path := b.d.BoundPath(v.Name); path != "" && !b.holdsData(path) {
+		return false
 	}
-	kind, _ := b.d.DatabaseIn(v)
-	isOnNode := v.Driver == "" && v.Options["type"] == ""
-	isDumpable := kind != "" && v.Options["type"] != "tmpfs"
-	return isOnNode || isDumpable
-}
-
-// hasCopyPerReplica reports whether the replicas of a service each have separate data in a volume.
-func (b backupDefaults) hasCopyPerReplica(v *Volume) bool {
-	return !v.Shared && slices.ContainsFunc(b.d.Services, func(s Service) bool {
-		return s.hasSeveralReplicas() && slices.ContainsFunc(s.Container.Mounts, v.IsMountedBy)
-	})
+	if v.Driver == "" && len(v.Options) == 0 {
+		return true
+	}
+	keepsWriting := func(s Service) bool { return !s.Job && v.IsWrittenBy(&s) }
+	return v.Options["type"] != "tmpfs" && slices.ContainsFunc(b.d.Services, keepsWriting)
 }
 
 // holdsData reports whether a host path can hold the data of a service, and no backups.

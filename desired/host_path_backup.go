@@ -64,8 +64,8 @@ func (d *Deployment) BackedUp() []*Volume {
 			all = append(all, &d.Services[i].PathBackups[j])
 		}
 	}
-	for i := range d.UnnamedBackups {
-		all = append(all, &d.UnnamedBackups[i])
+	for i := range d.FoundBackups {
+		all = append(all, &d.FoundBackups[i])
 	}
 	return all
 }
@@ -83,7 +83,7 @@ func (v *Volume) IsMountedBy(m Mount) bool {
 	if v.HostPath != nil {
 		return m.Kind == BindMount && m.Source == v.HostPath.Path
 	}
-	return m.Volume == v.Name
+	return m.Volume == v.DeclaredName()
 }
 
 // mountBackup is the x-jaco-backup of a mount.
@@ -148,18 +148,10 @@ func (b *builder) mountBackupRefusal(m Mount, name string) string {
 	return ""
 }
 
-// checkPathBackups refuses the backup of a host path that has separate data on several nodes. It also
-// determines the service that runs each backup's commands.
+// checkPathBackups determines the service that runs the commands of each host path's backup.
 func (b *builder) checkPathBackups(d *Deployment) {
 	for _, v := range d.BackedUp() {
-		if v.HostPath == nil {
-			continue
-		}
-		if s := d.Service(v.HostPath.Service); d.spansNodes(s) {
-			b.failf(b.mountBackups[v.Name].place, "needs a single copy of the data, but service %s writes to %s on several nodes; run one replica",
-				quoted(s.Name), quoted(v.HostPath.Path))
-		}
-		if !d.chooseMethod(v) {
+		if v.HostPath == nil || !d.chooseMethod(v) {
 			continue
 		}
 		v.Backup.Service = cmp.Or(v.Backup.Service, v.HostPath.Service)

@@ -142,8 +142,6 @@ func TestHostPathSettingsThatCannotWork(t *testing.T) {
 		{base: dbWith(bind("/srv/db", `x-jaco-backup: {schedule: "1 1 * * *", verify: {service: web, check: x}}`)), want: "does not mount"},
 		{base: dbWith(bind("/srv/db", pathBackup) + ", {type: bind, source: /srv/db, target: /b, " + pathBackup + "}"), want: "already backs up"},
 		{base: backedUp + "volumes: {host-srv-db: {}}", want: "and so is a volume"},
-		{base: replicas(backedUp, "mode: global"), want: "several nodes"},
-		{base: replicas(backedUp, "replicas: 2, placement: {max_replicas_per_node: 1}"), want: "several nodes"},
 		{base: backedUp, override: dbWith("/srv/other:/data"), want: "replaces a mount that has x-jaco-backup"},
 		{base: from("/srv/../db"), want: "not a clean path"},
 		{base: from("/"), want: "belongs to the node"},

@@ -47,8 +47,11 @@ type Deployment struct {
 	Services []Service // sorted by name
 	Networks []Network // sorted by name; only those that a service uses
 	Volumes  []Volume  // sorted by name; only those that a service uses
-	// UnnamedBackups holds the backups of unnamed volumes; see WithDefaultBackups. Only Name, Backup and Unnamed are set.
-	UnnamedBackups []Volume `json:",omitempty"`
+	// CopySettings holds the volumes and host paths with x-jaco-backup of which each replica has its own copy. The
+	// setting applies to each copy, so the elements of Volumes and Service.PathBackups do not have it.
+	CopySettings []Volume `json:",omitempty"`
+	// FoundBackups holds the backups of unnamed volumes, and of each node's copies; see WithDefaultBackups.
+	FoundBackups []Volume `json:",omitempty"`
 	// Routes are the ingress routes, sorted by domain, path and port.
 	Routes []Route `json:",omitempty"`
 	// RouteSecrets are the user-supplied certificates of the routes, sorted by name.
@@ -558,6 +561,7 @@ type Volume struct {
 	// HostPath is set only in Service.PathBackups. No Docker volume exists then, and EngineName only
 	// labels the backups.
 	HostPath *BackedUpPath `json:",omitempty"`
-	// Unnamed is set only in Deployment.UnnamedBackups.
+	// Unnamed and Copy are set only in Deployment.FoundBackups.
 	Unnamed *UnnamedVolume `json:",omitempty"`
+	Copy    *NodeCopy      `json:",omitempty"`
 }

@@ -8,27 +8,38 @@ type UnnamedVolume struct {
 	// Name is the Docker name without the deployment's prefix. A declared volume of that name is the same volume.
 	Name    string
 	Service string
+	Slot    int
 	Target  string // in the container
+	Node    string // "" if no replica of this cluster has used the volume
 }
 
-// addToUnnamed adds the default backup of each unnamed volume that a service with one replica still mounts.
+// addToUnnamed adds the default backup of each unnamed volume that a replica still mounts.
 func (b backupDefaults) addToUnnamed() {
 	d := b.d
 	for _, u := range b.Unnamed {
 		s := d.Service(u.Service)
-		if s == nil || s.Job || s.hasSeveralReplicas() {
+		if s == nil || s.Job {
 			continue
 		}
+		isScaledDown := s.Mode != Global && u.Slot > max(s.Replicas, 1)
 		covers := func(m Mount) bool { return m.Target == u.Target && (m.Kind != VolumeMount || m.Volume != "") }
 		isDeclared := slices.ContainsFunc(d.Volumes, func(v Volume) bool {
 			return BaseVolume(v.EngineName(d.Name)) == defaultVolumeName(d.Name, u.Name)
 		})
-		if isDeclared || slices.ContainsFunc(s.Container.Mounts, covers) {
+		if isScaledDown || isDeclared || slices.ContainsFunc(s.Container.Mounts, covers) {
 			continue
 		}
 		v := Volume{Name: u.Name, Unnamed: &u}
 		b.set(&v)
-		d.UnnamedBackups = append(d.UnnamedBackups, v)
+		if d.hasCopyPerNode(&v) {
+			if u.Node == "" {
+				continue
+			}
+			v = v.onNode(d.Name, u.Node)
+		}
+		if d.Volume(v.Name) == nil { // a volume is on two nodes while it moves
+			d.FoundBackups = append(d.FoundBackups, v)
+		}
 	}
 }
 

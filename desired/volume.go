@@ -62,6 +62,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 	}
 	b.checkBackups(d)
 	b.checkPathBackups(d)
+	d.separateCopyBackups()
 	return out
 }
 

@@ -315,19 +315,21 @@ func readCommand(v *value, name string, rep *report) []string {
 	return out
 }
 
-// checkBackups refuses x-jaco-backup and x-jaco-restore on a volume if each replica has a separate
+// checkBackups refuses x-jaco-failover and x-jaco-restore on a volume if each replica has a separate
 // copy of it. It also determines the service that runs each backup's commands.
 func (b *builder) checkBackups(d *Deployment) {
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
-		extension := "x-jaco-backup"
-		if v.Backup == nil && v.Restores() {
-			extension = "x-jaco-restore"
-		}
 		if v.Backup == nil && !v.Restores() {
 			continue
 		}
-		at := []string{"volumes", v.Name, extension}
+		needsOneCopy := ""
+		if v.Restores() {
+			needsOneCopy = "x-jaco-restore"
+		} else if v.Failover != nil {
+			needsOneCopy = "x-jaco-failover"
+		}
+		at := []string{"volumes", v.Name, backupKey}
 		var writers, all []string
 		for k := range d.Services {
 			s := &d.Services[k]
@@ -338,9 +340,10 @@ func (b *builder) checkBackups(d *Deployment) {
 			if all = append(all, s.Name); !s.Container.Mounts[at].ReadOnly {
 				writers = append(writers, s.Name)
 			}
-			if !v.Shared && (s.Mode == Global || s.Replicas > 1) {
-				b.failf([]string{"volumes", v.Name, extension}, "needs a single copy of the data, but each replica of service %s has its own; "+
-					singleCopyAdvice, quoted(s.Name))
+			if needsOneCopy != "" && !v.Shared && s.hasSeveralReplicas() {
+				b.failf([]string{"volumes", v.Name, needsOneCopy},
+					"needs a single copy of the data, but each replica of service %s has its own; "+singleCopyAdvice,
+					quoted(s.Name))
 			}
 		}
 		if v.Backup == nil || !d.chooseMethod(v) {
@@ -361,8 +364,12 @@ func (b *builder) checkBackups(d *Deployment) {
 // The value none has the zero value.
 func backupsOf(d *Deployment, c *Container) map[string]VolumeBackup {
 	found := map[string]VolumeBackup{}
-	for _, v := range d.BackedUp() {
-		if !v.Backup.IsImplicit && slices.ContainsFunc(c.Mounts, v.IsMountedBy) {
+	all := d.BackedUp()
+	for i := range d.CopySettings {
+		all = append(all, &d.CopySettings[i])
+	}
+	for _, v := range all {
+		if !v.Backup.IsImplicit && v.Copy == nil && slices.ContainsFunc(c.Mounts, v.IsMountedBy) {
 			plan := *v.Backup
 			plan.Schedule.times = nil
 			found[v.Name] = plan

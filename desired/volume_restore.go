@@ -301,3 +301,24 @@ func unsafeRestores(was, is *Deployment) Problems {
 	}
 	return problems
 }
+
+// RestoreObstacles returns the settings of a volume that must be removed before a backup can be restored into it.
+func (v *Volume) RestoreObstacles(isGone func(node string) bool) []string {
+	// JACO can load a dump into a volume with a driver, but cannot write files to it.
+	keepsDriver := v.Driver != "" && (v.Backup == nil || v.Backup.IsDump())
+	var settings []string
+	for setting, blocks := range map[string]bool{
+		"name":        v.HasOwnName(),
+		"external":    v.External,
+		"driver":      v.Driver != "" && !keepsDriver,
+		"driver_opts": len(v.Options) > 0 && !keepsDriver,
+		"x-jaco-home": v.Home != "",
+		"x-jaco-node": v.Node != "" && isGone(v.Node),
+	} {
+		if blocks {
+			settings = append(settings, setting)
+		}
+	}
+	slices.Sort(settings)
+	return settings
+}

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
+
+	"github.com/moby/moby/client"
 
 	"github.com/jaco-sh/jaco/agent/docker/guard"
 	"github.com/jaco-sh/jaco/agent/docker/request"
@@ -17,9 +20,40 @@ var _ engine.DirectoryOpener = (*Engine)(nil)
 // OpenDirectory implements engine.DirectoryOpener. It opens the directory in the engine's mount namespace,
 // because the systemd unit of jacod hides /home. The result is the descriptor's path in /proc.
 func (e *Engine) OpenDirectory(ctx context.Context, d engine.HostDirectory) (path string, release func(), err error) {
+	if d.Volume != "" {
+		return e.openMountedVolume(ctx, d.Volume)
+	}
 	if err := (&guard.Grant{Privileges: d.Privileges}).CheckRead(d.Path, d.Root); err != nil {
 		return "", nil, err
 	}
+	return e.openOnHost(ctx, d)
+}
+
+// openMountedVolume opens the mount point of a volume with a driver or options. The descriptor keeps the files readable
+// if the container stops.
+func (e *Engine) openMountedVolume(ctx context.Context, name string) (path string, release func(), err error) {
+	users, err := e.ListUsers(ctx, []string{name})
+	if err != nil {
+		return "", nil, err
+	}
+	isRunning := func(c engine.Container) bool {
+		return c.Status == engine.StatusRunning || c.Status == engine.StatusPaused
+	}
+	if !slices.ContainsFunc(users, isRunning) {
+		return "", nil, errors.New("its storage is mounted only while a container uses it, and no container does")
+	}
+	res, err := e.api().VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+	if err != nil {
+		return "", nil, translate(err)
+	}
+	if res.Volume.Mountpoint == "" {
+		return "", nil, fmt.Errorf("its driver %s does not expose its files: in x-jaco-backup, add a dump",
+			res.Volume.Driver)
+	}
+	return e.openOnHost(ctx, engine.HostDirectory{Path: res.Volume.Mountpoint})
+}
+
+func (e *Engine) openOnHost(ctx context.Context, d engine.HostDirectory) (path string, release func(), err error) {
 	self, err := os.Readlink("/proc/self")
 	if err != nil {
 		return "", nil, err

@@ -32,6 +32,8 @@ type HostDirectory struct {
 	Root       string
 	Privileges []string // of the revision
 	MayBeFile  bool     // a regular file is accepted too
+	// Volume, if set, replaces the other fields. It selects the mount point of a volume that a container is using.
+	Volume string
 }
 
 // DirectoryOpener reads the directories of an engine's host.

@@ -43,16 +43,23 @@ func (r *pathReader) open(
 	ctx context.Context, a *verified.Accepted, request engine.HostDirectory,
 ) (directory string, release func(), err error) {
 	path := request.Path
-	request.Root = a.HostRoots[path]
-	request.Privileges = a.Privileges
 	if content := r.content(ctx, path); content == cluster.PathEmpty || content == cluster.PathUnreadable {
 		return "", nil, fmt.Errorf("host path %s is empty or not mounted on node %s; mount its disk, or if the path should be empty, create any file in it", path, r.cfg.Node)
 	}
+	return r.openAny(ctx, a, request)
+}
+
+// openAny is like open, but accepts an empty path.
+func (r *pathReader) openAny(
+	ctx context.Context, a *verified.Accepted, request engine.HostDirectory,
+) (directory string, release func(), err error) {
+	request.Root = a.HostRoots[request.Path]
+	request.Privileges = a.Privileges
 	ctx, cancel := context.WithTimeout(ctx, pathTimeout)
 	defer cancel()
 	directory, release, err = r.opener.OpenDirectory(ctx, request)
 	if err != nil {
-		return "", nil, fmt.Errorf("read host path %s: %w", path, err)
+		return "", nil, fmt.Errorf("read host path %s: %w", request.Path, err)
 	}
 	return directory, release, nil
 }

@@ -155,7 +155,7 @@ func (c *copyChecker) revertedObjection(ctx context.Context, w *verified.Witness
 	held *cluster.Volume, own []verified.CopyBackup) string {
 	synced := c.syncedAt(ctx, held)
 	onDisk, _ := c.readMark(ctx, held.DockerName) // x-jaco-home gives a copy a new generation, which the disk gets at its start
-	// Each replica of a service has its own copy, and only one of them is backed up.
+	// The backups may be of another replica's copy, if the service had one replica before.
 	hasPeer := slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool {
 		return o.DockerName == held.DockerName && o.Node != held.Node && o.State == cluster.VolumePresent && o.Generation == held.Generation
 	})

@@ -290,7 +290,7 @@ func missingReplicas(in Input) map[cluster.ServiceKey]traffic.MissingReplica {
 		if !traffic.ExpectsReplica(a, &recorded, r.Route.Service) || !hasRoute(a.Find(recorded.Converged), &r) {
 			continue
 		}
-		effect := "clients get status 503"
+		effect := "clients get errors"
 		if r.Route.Listen != 0 {
 			effect = "clients cannot connect"
 		}

@@ -42,6 +42,8 @@ type Backup struct {
 	Warnings []cluster.BackupWarning `json:"warnings"`
 	// Entries lists the backups of all clusters in the repository, newest first.
 	Entries []BackupEntry `json:"entries"`
+	// CopyOf is set if each replica has its own copy. It names the volume, and this backup is of the copy on Node.
+	CopyOf string `json:"copy_of,omitempty"`
 	// RestoreSteps describes what a restore needs besides its x-jaco-restore line.
 	RestoreSteps string `json:"restore_steps,omitempty"`
 	// MissingAfter is set during a warning about missing URLs. A later backup may not have their data.

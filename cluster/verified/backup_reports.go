@@ -15,7 +15,7 @@ import (
 // names are accepted too. They are accepted only for a copy that this cluster has used, because any
 // node can report a volume with any name.
 func HoldsVolume(s *cluster.Snapshot, view *View, node, engine string, name cluster.DataName) bool {
-	if view != nil && holdsPath(s, view, node, engine, name) {
+	if view != nil && holdsPathOrCopy(s, view, node, engine, name) {
 		return true
 	}
 	live := cluster.LiveCopy(s.VolumeCopies(engine), engine)
@@ -23,7 +23,11 @@ func HoldsVolume(s *cluster.Snapshot, view *View, node, engine string, name clus
 		return false
 	}
 	declares := func(d *desired.Deployment) bool {
-		return d != nil && d.Volume(name.Volume) != nil && d.EngineVolume(name.Volume) == engine
+		if d == nil {
+			return false
+		}
+		v := d.Volume(name.Volume)
+		return v != nil && v.Copy == nil && v.EngineName(d.Name) == engine
 	}
 	if a := view.InForce(s.DeploymentStatuses()).Deployments[name.Deployment]; a != nil && declares(a.Desired) {
 		return true
@@ -42,5 +46,5 @@ func MayListBackups(s *cluster.Snapshot, view *View, c *cluster.ReportBackupList
 		return d != nil && d.Volume(c.Name.Volume) != nil && d.Volume(c.Name.Volume).Backup != nil && d.EngineVolume(c.Name.Volume) == c.DockerName
 	})
 	planned := slices.ContainsFunc(s.VolumeCopies(c.DockerName), func(v cluster.Volume) bool { return v.Node == c.Node && v.State == cluster.VolumePlanned })
-	return declared && (voter || planned || holdsPath(s, view, c.Node, c.DockerName, c.Name))
+	return declared && (voter || planned || holdsPathOrCopy(s, view, c.Node, c.DockerName, c.Name))
 }

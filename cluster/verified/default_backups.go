@@ -23,7 +23,7 @@ func (v *View) WithDefaultBackups(recoveryKeys []string) *View {
 	out.Deployments = make(map[string]*Accepted, len(v.Deployments))
 	savers := v.volumeSavers()
 	for name, a := range v.Deployments {
-		in := desired.BackupContext{Cluster: &v.Cluster, Unnamed: v.Unnamed[name]}
+		in := desired.BackupContext{Cluster: &v.Cluster, FoundData: v.Found[name]}
 		for d := range a.Revisions() {
 			for i := range d.Volumes {
 				if dockerName := d.Volumes[i].EngineName(name); cmp.Or(savers[dockerName], name) != name {
@@ -36,26 +36,69 @@ func (v *View) WithDefaultBackups(recoveryKeys []string) *View {
 	return &out
 }
 
-// UnnamedVolumes returns the value of View.Unnamed. A false record can cause only a backup of the named
-// deployment's own volume, because the Docker name must have the deployment's prefix.
-func UnnamedVolumes(records []cluster.Volume) map[string][]desired.UnnamedVolume {
-	var all map[string][]desired.UnnamedVolume
-	for i := range records {
-		record := &records[i]
-		if !record.Unnamed() || !record.PinsService() || record.Slot != 1 {
-			continue
+// FindData returns the value of View.Found. A false record can cause only a backup of the named deployment's own data,
+// because the Docker name must have the deployment's prefix or be declared by it.
+func (v *View) FindData(s *cluster.Snapshot) map[string]desired.FoundData {
+	all := map[string]desired.FoundData{}
+	for name, a := range v.Deployments {
+		if slices.ContainsFunc(slices.Collect(a.Revisions()), (*desired.Deployment).HasCopiesPerNode) {
+			all[name] = desired.FoundData{VolumeNodes: volumeNodes(s, a), ServiceNodes: serviceNodes(s, name)}
 		}
+	}
+	for _, record := range s.Volumes() {
 		name, isOwn := strings.CutPrefix(desired.VolumeFrom(record.DockerName), record.Deployment+"/")
-		u := desired.UnnamedVolume{Name: name, Service: record.Service, Target: record.Target}
-		if !isOwn || slices.Contains(all[record.Deployment], u) {
+		if !isOwn || !record.Unnamed() || !record.PinsService() {
 			continue
 		}
-		if all == nil {
-			all = map[string][]desired.UnnamedVolume{}
+		u := desired.UnnamedVolume{Name: name, Service: record.Service, Slot: record.Slot, Target: record.Target}
+		if !record.Found() { // a node's own report gives it no access to backups
+			u.Node = record.Node
 		}
-		all[record.Deployment] = append(all[record.Deployment], u)
+		found := all[record.Deployment]
+		found.Unnamed = append(found.Unnamed, u)
+		all[record.Deployment] = found
 	}
 	return all
+}
+
+// volumeNodes returns the nodes on which the cluster has used each volume of a deployment, by Docker name.
+func volumeNodes(s *cluster.Snapshot, a *Accepted) map[string][]string {
+	nodes := map[string][]string{}
+	for d := range a.Revisions() {
+		for i := range d.Volumes {
+			dockerName := d.Volumes[i].EngineName(a.Name)
+			nodes[dockerName] = nil
+			for _, c := range s.VolumeCopies(dockerName) {
+				if c.PinsService() && !c.Found() {
+					nodes[dockerName] = append(nodes[dockerName], c.Node)
+				}
+			}
+		}
+	}
+	return nodes
+}
+
+// serviceNodes returns the sorted nodes on which each service of a deployment has run a replica that still exists, or
+// has data in a host path.
+func serviceNodes(s *cluster.Snapshot, deployment string) map[string][]string {
+	nodes := map[string][]string{}
+	for _, r := range s.ReplicasOf(deployment) {
+		if service := cluster.DeclaredService(r.Service); !r.StartedAt.IsZero() {
+			nodes[service] = append(nodes[service], r.Node)
+		}
+	}
+	for _, h := range s.HostPaths() {
+		for _, w := range h.Writers {
+			if w.Deployment == deployment && h.HadData() {
+				nodes[w.Service] = append(nodes[w.Service], h.Node)
+			}
+		}
+	}
+	for service, names := range nodes {
+		slices.Sort(names)
+		nodes[service] = slices.Compact(names)
+	}
+	return nodes
 }
 
 // withDefaultBackups applies the defaults to a revision and to the earlier revisions. The receiver may be nil.

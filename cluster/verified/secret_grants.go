@@ -187,8 +187,8 @@ func (g SecretGrants) addBackups(c *desired.Cluster, deployment string, d *desir
 		}
 	}
 	for _, v := range d.BackedUp() {
-		holdsUnnamed := v.Unnamed != nil && needs.holds(deployment, v.EngineName(deployment))
-		if holdsUnnamed || writesPathOn(needs.paths, needs.node, deployment, v) {
+		holdsUnnamed := v.Unnamed != nil && v.Copy == nil && needs.holds(deployment, v.EngineName(deployment))
+		if holdsUnnamed || isCopyOn(v, needs.node) || writesPathOn(needs.paths, needs.node, deployment, v) {
 			grant(v.Backup.Target, cluster.DataName{Deployment: deployment, Volume: v.Name}, BackupManage)
 		}
 	}

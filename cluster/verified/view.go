@@ -63,8 +63,8 @@ type View struct {
 	// ClusterInvalid is set if the newest approved cluster.yaml cannot be parsed. Cluster then
 	// holds the last valid version.
 	ClusterInvalid *Invalid
-	// Unnamed lists the unnamed volumes in the cluster's state, by deployment. It is nil without a backup target.
-	Unnamed map[string][]desired.UnnamedVolume
+	// Found lists the data that only the cluster's state has, by deployment. It is nil without a backup target.
+	Found map[string]desired.FoundData
 	// Uncompilable lists the accepted revisions that this version of jacod cannot compile.
 	Uncompilable []UncompilableRevision
 	// Prune lists the volumes that may be removed, provided that no accepted revision declares

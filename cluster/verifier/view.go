@@ -66,7 +66,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.viewOutdated(view, &record)
 	blockRollbacksAfterTakeOver(view)
 	blockRollbacksToLostPorts(view)
-	view.Unnamed = unnamedVolumes(view, v.config.State.Read())
+	view.Found = foundData(view, v.config.State.Read())
 	view = view.WithDefaultBackups(defaultRecoveryKeys(v.config.Objects, &record))
 	view = withoutReplaced(view, v.config.State.Read(), v.config.Now)
 	v.mu.Lock()
@@ -77,19 +77,19 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	return nil
 }
 
-// unnamedVolumes returns the value of View.Unnamed.
-func unnamedVolumes(view *verified.View, s *cluster.Snapshot) map[string][]desired.UnnamedVolume {
+// foundData returns the value of View.Found.
+func foundData(view *verified.View, s *cluster.Snapshot) map[string]desired.FoundData {
 	if view == nil || !view.Cluster.HasBackupTarget() {
 		return nil
 	}
-	return verified.UnnamedVolumes(s.Volumes())
+	return view.FindData(s)
 }
 
-// isOutdated reports whether the state has changed a view without a claim: a hold has ended, or an unnamed volume
-// has been created or removed.
+// isOutdated reports whether the state has changed a view without a claim: a hold has ended, or View.Found
+// has changed.
 func isOutdated(view *verified.View, s *cluster.Snapshot, now func() time.Time) bool {
-	hasNewVolumes := view != nil && !reflect.DeepEqual(view.Unnamed, unnamedVolumes(view, s))
-	return hasNewVolumes || withoutReplaced(view, s, now) != view
+	hasOtherData := view != nil && !reflect.DeepEqual(view.Found, foundData(view, s))
+	return hasOtherData || withoutReplaced(view, s, now) != view
 }
 
 // trustVersionForgotten returns the value of View.TrustVersionForgotten. The result only selects advice, so a policy that

@@ -71,8 +71,9 @@ networks:
   etcd: {internal: true}
 
 volumes:
-  etcd:
-  data:
+  # The dump below has the data, so the members' files need no backup.
+  etcd: {x-jaco-backup: none}
+  data: {x-jaco-backup: none}
   backup:
     x-jaco-backup:
       schedule: "15 3 * * *"

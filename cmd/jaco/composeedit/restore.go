@@ -47,26 +47,9 @@ const (
 const (
 	NameSetting     = "name"
 	externalSetting = "external"
+	DriverSetting   = "driver"
 	OptionsSetting  = "driver_opts"
 )
-
-// Obstacles returns the settings that would keep a restore of a volume from running.
-func Obstacles(v *desired.Volume, isGone func(node string) bool) []string {
-	var settings []string
-	for setting, blocks := range map[string]bool{
-		NameSetting:     v.HasOwnName(),
-		externalSetting: v.External,
-		OptionsSetting:  v.Driver == "" && len(v.Options) > 0,
-		homeSetting:     v.Home != "",
-		nodeSetting:     v.Node != "" && isGone(v.Node),
-	} {
-		if blocks {
-			settings = append(settings, setting)
-		}
-	}
-	slices.Sort(settings)
-	return settings
-}
 
 // GoneNodeSettings returns the settings of a volume that name a node that is gone.
 func GoneNodeSettings(v *desired.Volume, isGone func(node string) bool) (settings []string) {
@@ -247,6 +230,9 @@ func (r *Restore) check(before *desired.Deployment, changes []Volume, files File
 		}
 		if slices.Contains(change.Remove, externalSetting) {
 			want.External = false
+		}
+		if slices.Contains(change.Remove, DriverSetting) {
+			want.Driver = ""
 		}
 		if slices.Contains(change.Remove, OptionsSetting) && len(got.Options) == 0 {
 			want.Options = got.Options

@@ -122,6 +122,9 @@ func (r *volumeRestore) label() string { return r.deployment.DisplayName() + r.b
 // choose selects the backup. There is no default if a doubt about the newest backup names an earlier backup, because
 // the user may then want either.
 func (r *volumeRestore) choose(wanted *desired.VolumeRestore, clusterID string, now time.Time) (err error) {
+	if r.backups.CopyOf != "" {
+		return fmt.Errorf("cannot restore %s in place: %s", r.label(), r.backups.RestoreSteps)
+	}
 	if r.backups.File {
 		return fmt.Errorf("cannot restore %s: %s", r.label(), r.backups.FileAdvice(r.deployment.DisplayName()))
 	}
@@ -205,15 +208,15 @@ func (r *volumeRestore) edit(edit *composeedit.Restore, folder composeedit.Files
 	if err != nil {
 		return nil, nil, err
 	}
-	remove := composeedit.Obstacles(v, goneNodes(r.status))
+	remove := v.RestoreObstacles(goneNodes(r.status))
 	if len(remove) > 0 {
 		notes = append(notes, "Removed from the volume: "+strings.Join(remove, ", ")+".")
 	}
 	if slices.Contains(remove, composeedit.NameSetting) {
 		notes = append(notes, "To return to the current data later, set `name: "+v.Engine+"` and `x-jaco-restore: none`.")
 	}
-	if slices.Contains(remove, composeedit.OptionsSetting) {
-		notes = append(notes, "Without driver_opts, the restored volume is on a node's own disk.")
+	if slices.Contains(remove, composeedit.OptionsSetting) || slices.Contains(remove, composeedit.DriverSetting) {
+		notes = append(notes, "The restored volume is on a node's own disk.")
 	}
 	unconfirmed := ""
 	if slices.ContainsFunc(r.deployment.DataWaits, func(w verified.Verdict) bool { return w.Code == verified.RestoreUnconfirmed }) {

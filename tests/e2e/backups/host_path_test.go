@@ -96,9 +96,19 @@ func TestHostPath(t *testing.T) {
 // allowPaths lets shop mount the given paths, and adds a backup target below dir.
 func allowPaths(t *testing.T, c *stage.Cluster, dir string, paths ...string) {
 	t.Helper()
+	var privileges []string
+	for _, path := range paths {
+		privileges = append(privileges, "bind:"+path)
+	}
+	allow(t, c, dir, privileges...)
+}
+
+// allow grants privileges to the deployment shop, and adds a target in dir.
+func allow(t *testing.T, c *stage.Cluster, dir string, privileges ...string) {
+	t.Helper()
 	trust := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(c.Repo.Dir, "trust.yaml"))))
 	c.Deploy(map[string]string{"trust.yaml": strings.Replace(trust, "version: 1", "version: 2", 1) +
-		"allow: [{deployment: shop, privileges: ['bind:" + strings.Join(paths, "', 'bind:") + "']}]\n"})
+		"allow: [{deployment: shop, privileges: ['" + strings.Join(privileges, "', '") + "']}]\n"})
 	c.Deploy(map[string]string{"cluster.yaml": fmt.Sprintf("backup: {targets: {nas: {local: true, path: %s/nas}}}\n", dir)})
 }
 

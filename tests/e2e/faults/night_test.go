@@ -55,7 +55,7 @@ func badNight(f *trial) {
 	for _, e := range f.Endpoints() {
 		if e.Deployment == "site" {
 			signal(f, e, "SIGSTOP") // a replica that responds with errors would keep its traffic
-			hear("clients are not served: web: clients get status 503 from new.example.com/, site.example.com/")
+			hear("clients are not served: web: clients get errors from new.example.com/, site.example.com/")
 			if text := f.Any().Jaco("status", "site"); !strings.Contains(text, "no valid certificate") {
 				f.t.Errorf("the outage hides the standing fault:\n%s", text)
 			}
