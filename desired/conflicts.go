@@ -185,6 +185,8 @@ type Terms struct {
 	// Released is the result of NextReleased before the change. It applies at the time Now, and only with Trusts.
 	Released []Released
 	Now      time.Time
+	// RefusesRisks refuses a revision that adds a Risk.
+	RefusesRisks bool
 	// MaxSize limits the files of all active revisions together. The zero value means no limit.
 	MaxSize Size
 }
@@ -202,13 +204,15 @@ type Terms struct {
 // revision is refused, its predecessor stays active and keeps its resources. Two deployments may
 // use different paths of one domain if either has the privilege for that domain.
 //
-// A revision is also refused if it would hide or overwrite existing volume data, or if its growth
-// would exceed terms.MaxSize.
+// A revision is also refused if it would hide or overwrite existing volume data, if it adds a Risk, or if its
+// growth would exceed terms.MaxSize.
 func Conflicts(active, next map[string]*Deployment, terms Terms) map[string]Problems {
 	c := newConflictResolver(active, next, terms)
 	c.checkTakeOverNames(active, next)
 	for name, d := range next {
-		if problems := append(hiddenDataProblems(active[name], d), unsafeRestores(active[name], d)...); problems != nil {
+		problems := slices.Concat(
+			hiddenDataProblems(active[name], d), unsafeRestores(active[name], d), riskProblems(d, active, &terms))
+		if len(problems) > 0 {
 			c.refused[name] = problems
 		}
 	}

@@ -34,6 +34,8 @@ type Problem struct {
 	Message string
 	// Grantable is set if the problem is only a privilege that an `allow` entry in trust.yaml can grant.
 	Grantable bool `json:"-"`
+	// IsRisk is set if the problem is a Risk that the revision adds.
+	IsRisk bool `json:"-"`
 	// MissingSecret is set if the problem is an encrypted file that does not exist. It is the path in the repository at
 	// which to create the file.
 	MissingSecret string `json:"-"`
@@ -82,6 +84,11 @@ func (ps Problems) MissingSecrets() (paths []string) {
 // Grantable reports whether `allow` entries in trust.yaml can solve all problems.
 func (ps Problems) Grantable() bool {
 	return len(ps) > 0 && !slices.ContainsFunc(ps, func(p Problem) bool { return !p.Grantable })
+}
+
+// AreRisks reports whether all problems are risks, which a patch can answer.
+func (ps Problems) AreRisks() bool {
+	return len(ps) > 0 && !slices.ContainsFunc(ps, func(p Problem) bool { return !p.IsRisk })
 }
 
 // report collects the problems and notes for one file.

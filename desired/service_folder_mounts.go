@@ -62,12 +62,7 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 				for i := range files {
 					files[i].UID, files[i].GID = uid, gid
 				}
-				const lost = "%s is copied for each replica from the repository: anything that a container writes there is lost when the container is replaced"
-				if files[0].Path == "" {
-					b.notef(place, lost, quoted(v.Source))
-				} else {
-					b.warnf(place, lost+"; add :ro, or remove the folder from the repository to get a volume", quoted(v.Source))
-				}
+				b.repositoryMounts[serviceTarget{place[1], m.Target}] = slices.Clone(place)
 			}
 			return m, nil
 		}

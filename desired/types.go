@@ -52,6 +52,8 @@ type Deployment struct {
 	CopySettings []Volume `json:",omitempty"`
 	// FoundBackups holds the backups of unnamed volumes, and of each node's copies; see WithDefaultBackups.
 	FoundBackups []Volume `json:",omitempty"`
+	// Risks lists the risks that the files have not answered.
+	Risks []Risk `json:"-"`
 	// Routes are the ingress routes, sorted by domain, path and port.
 	Routes []Route `json:",omitempty"`
 	// RouteSecrets are the user-supplied certificates of the routes, sorted by name.
@@ -91,6 +93,8 @@ type Note struct {
 	Privilege string `json:",omitempty"`
 	// Warning is set if the difference can lose data, drop or expose a secret, or run something else.
 	Warning bool `json:",omitempty"`
+	// IsRisk is set if the warning describes an element of Deployment.Risks.
+	IsRisk bool `json:",omitempty"`
 }
 
 // String formats the note as "file:line: field: message".

@@ -74,7 +74,7 @@ func (b *builder) volume(name string, config types.VolumeConfig) Volume {
 	_, v.Folder = b.folders[name]
 	b.volumeDriver(&v, config)
 	v.Prune = b.volumeFlag(name, config, "x-jaco-prune")
-	v.Shared = b.volumeFlag(name, config, "x-jaco-shared")
+	v.Shared = b.volumeFlag(name, config, sharedKey)
 	v.Home = b.volumeNodeName(name, config, "x-jaco-home")
 	v.Engine, v.External = b.explicitEngineName("volumes", name, config.Name, bool(config.External), privilegeVolume)
 	if v.External && v.Prune {

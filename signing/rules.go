@@ -31,7 +31,8 @@ const (
 	// A commit with an unknown header counts as unsigned, where earlier rules refuse it as malformed.
 	// The spec hashes of a revision that it accepts ignore the readers of secrets.
 	RulesRelease8
-	// RulesRelease9 backs up production's data by default, also before an update.
+	// RulesRelease9 backs up production's data by default, also before an update. It refuses a revision
+	// that adds a desired.Risk.
 	RulesRelease9
 
 	// RulesNewest is the version that applies to a new claim.

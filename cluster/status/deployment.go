@@ -208,6 +208,8 @@ type IgnoredField struct {
 	Code    Code   `json:"code,omitempty"`
 	// Warning is set if the cause can lose data, change or expose a secret, or run something else.
 	Warning bool `json:"warning,omitempty"`
+	// Patchable is set if "jaco status NAME --patch" offers the edits that end the warning.
+	Patchable bool `json:"patchable,omitempty"`
 }
 
 // FailedReplica identifies the log of a replica that has failed.

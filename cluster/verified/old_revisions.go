@@ -63,3 +63,6 @@ func (a *Accepted) skipsDefaultBackup() bool { return a.Rules < signing.RulesRel
 // HasDefaultBackups reports whether WithDefaultBackups applies. Nodes of the previous release would neither make those
 // backups nor grant their passwords.
 func (v *View) HasDefaultBackups() bool { return v.Rules >= signing.RulesRelease9 }
+
+// RefusesRisks returns desired.Terms.RefusesRisks for a claim with the given rules.
+func RefusesRisks(rules signing.Rules) bool { return rules >= signing.RulesRelease9 }

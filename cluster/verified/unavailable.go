@@ -150,14 +150,15 @@ func (w *Witness) giveUp(c *cluster.Volume) Remedy {
 }
 
 // isMemberCopy reports whether a copy belongs to a service with a separate copy for each replica. These copies
-// cannot be backed up or moved.
+// cannot be moved, or restored in place.
 func (w *Witness) isMemberCopy(c *cluster.Volume) bool {
 	d := w.View.definition(c.Deployment)
 	if d == nil {
 		return false
 	}
 	_, v := w.declarationOf(c)
-	return v != nil && v.EngineName(d.Name) == c.DockerName && slices.Contains(separateVolumes(d, d.Service(c.Service)), v.Name)
+	isDeclared := v != nil && v.EngineName(d.Name) == c.DockerName
+	return isDeclared && slices.Contains(separateVolumes(d, d.Service(c.Service)), v.Name)
 }
 
 func (w *Witness) replaceMember(c *cluster.Volume) Remedy {

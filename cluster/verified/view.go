@@ -285,6 +285,8 @@ type Invalid struct {
 	Final bool
 	// Grantable is set if the revision lacks only privileges that trust.yaml can grant.
 	Grantable bool
+	// AddsRisks is set if the revision is refused only for the risks that it adds; see desired.Risk.
+	AddsRisks bool
 }
 
 // CheckOnDemand returns nil if a tag can start the job. Otherwise the error explains why not, and

@@ -195,17 +195,6 @@ func HasSeparateData(d *desired.Deployment, s *desired.Service) bool {
 	return len(separateVolumes(d, s)) > 0
 }
 
-// SeparateData returns a warning if the replicas of a service do not share their data, or "". A host name for each slot
-// shows that this is intended.
-func SeparateData(d *desired.Deployment, s *desired.Service) string {
-	names := separateVolumes(d, s)
-	if len(names) == 0 || strings.Contains(s.Container.Hostname, ".Task.Slot") {
-		return ""
-	}
-	return fmt.Sprintf("each of the %d replicas has separate data (%s %s) on its own node; this suits a clustered database, but not a single-instance database",
-		s.Replicas, cluster.OneOrMany(len(names), "volume", "volumes"), strings.Join(names, ", "))
-}
-
 // UnmergedData returns a warning if a service sets x-jaco-shared on a volume although its replicas
 // run on several nodes, which happens if each had its own copy before. It returns "" otherwise.
 // replicas may include those of other services.

@@ -218,6 +218,8 @@ type InvalidPin struct {
 	Lapsed bool `json:"lapsed,omitempty"`
 	// Grantable is verified.Invalid.Grantable.
 	Grantable bool `json:"grantable,omitempty"`
+	// AddsRisks is verified.Invalid.AddsRisks.
+	AddsRisks bool `json:"adds_risks,omitempty"`
 }
 
 // Store keeps the Record in trust.json and, for a large fleet, a units file. The Verifier owns it. Only Raise may be called

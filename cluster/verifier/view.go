@@ -49,7 +49,8 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		accepted.Removed, accepted.Leaving = unit.Removed, unit.Removed || isLeaving(record.Position.Units[name])
 		if unit.Invalid != nil {
 			accepted.Invalid = &verified.Invalid{
-				Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != "", Grantable: unit.Invalid.Grantable,
+				Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != "",
+				Grantable: unit.Invalid.Grantable, AddsRisks: unit.Invalid.AddsRisks,
 			}
 			accepted.Unstarted = verified.Unstarted{Approvals: approvalsSince(unit.Active, record.Position.Units[name]), Lapsed: unit.Invalid.Lapsed}
 			kept := unit.nextKeptDigests(name, record.Rules, v.cache(fresh))

@@ -218,22 +218,15 @@ func joinCopies(sets []VolumeCopy) string {
 	return strings.Join(texts, ", ")
 }
 
-// separateData warns about services whose replicas will each have their own data for the first
-// time, or will keep it although the change sets x-jaco-shared.
+// separateData warns about services whose replicas will keep their own data although the change sets x-jaco-shared.
 func (p *planner) separateData(name string, before, after *desired.Deployment) {
-	if after == nil {
+	if after == nil || p.State == nil {
 		return
 	}
 	for i := range after.Services {
 		s, was := &after.Services[i], (*desired.Service)(nil)
 		if before != nil {
 			was = before.Service(s.Name)
-		}
-		if text := verified.SeparateData(after, s); text != "" && verified.SeparateData(before, was) == "" {
-			p.plan.Warn(status.CodeDataRisk, name+"/"+s.Name+": "+text)
-		}
-		if p.State == nil {
-			continue
 		}
 		if text := verified.UnmergedData(after, s, p.State.Replicas); text != "" && verified.UnmergedData(before, was, p.State.Replicas) == "" {
 			p.plan.Warn(status.CodeDataRisk, name+"/"+s.Name+": "+text)

@@ -52,16 +52,25 @@ func (d *document) service(s *desired.Service) *yaml.Node {
 	return d.mapping(d.mapping(d.root, section), s.Name)
 }
 
-// mount returns a service's mount as a mapping that no other part of the document shares.
-func (d *document) mount(service *yaml.Node, m desired.Mount) *yaml.Node {
-	list := &yaml.Node{Kind: yaml.SequenceNode}
+// mounts returns a service's list of mounts, and the index of the mount at a target or -1. No other part of the document
+// shares the list or that mount.
+func (d *document) mounts(service *yaml.Node, target string) (list *yaml.Node, at int) {
+	list = &yaml.Node{Kind: yaml.SequenceNode}
 	if old := mergedValue(service, "volumes"); old != nil && !isNull(resolve(old)) {
 		list = clone(resolve(old))
 	}
 	d.set(service, "volumes", list)
-	at := slices.IndexFunc(list.Content, func(item *yaml.Node) bool { return path.Clean(targetOf(item)) == m.Target })
-	if at >= 0 && resolve(list.Content[at]).Kind == yaml.MappingNode {
+	at = slices.IndexFunc(list.Content, func(item *yaml.Node) bool { return path.Clean(targetOf(item)) == target })
+	if at >= 0 {
 		list.Content[at] = clone(resolve(list.Content[at]))
+	}
+	return list, at
+}
+
+// mount returns a service's mount as a mapping that no other part of the document shares.
+func (d *document) mount(service *yaml.Node, m desired.Mount) *yaml.Node {
+	list, at := d.mounts(service, m.Target)
+	if at >= 0 && list.Content[at].Kind == yaml.MappingNode {
 		return list.Content[at]
 	}
 	mount := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: []*yaml.Node{

@@ -59,11 +59,15 @@ func (e *ServiceEdit) edit(d *document, before *desired.Deployment) {
 	if e.HostPath != "" {
 		d.replacePath(before, e.HostPath, e.Volume)
 	}
-	if e.LeaveData == "" {
-		return
+	if e.LeaveData != "" {
+		d.addLeaveData(before.Service(e.Service), e.LeaveData)
 	}
-	s, list := before.Service(e.Service), &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
-	for _, target := range slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(s.LeaveData), e.LeaveData)))) {
+}
+
+// addLeaveData adds a path to x-jaco-leave-data of a service.
+func (d *document) addLeaveData(s *desired.Service, added string) {
+	list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
+	for _, target := range slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(s.LeaveData), added)))) {
 		list.Content = append(list.Content, scalar(strings.ReplaceAll(target, "$", "$$")))
 	}
 	d.set(d.service(s), desired.LeaveDataField, list)

@@ -67,6 +67,9 @@ type patchProblems struct {
 	foreignNeeds map[string][]string
 	// withheld holds the privileges that would make each refused deployment a second writer; see addSecondWriters.
 	withheld map[string][]string
+	// running holds a commit with each deployment's accepted revision, and risks the result of patchJob.addRisks.
+	running map[string]string
+	risks   []openRisk
 }
 
 // addApprovedNeeds sets p.approvedNeeds and p.refusedFields from the clone in dir. It omits the revisions that the clone lacks.
@@ -108,7 +111,9 @@ func newRestores(revisions fleet.Cluster, st *status.Status, approved fleet.Appr
 // problemsInStatus returns the problems of one deployment, or of all deployments if the name is "".
 func problemsInStatus(st *status.Status, name string) patchProblems {
 	p := patchProblems{environments: st.Cluster.Environments, needs: []string{st.Sync.Accepted}, policy: st.Sync.Accepted}
+	p.running = map[string]string{}
 	for _, d := range st.Deployments {
+		p.running[d.Name] = d.Target
 		if name != "" && d.Name != name {
 			continue
 		}
@@ -142,7 +147,11 @@ func problemsInPlan(plan *dryrun.Plan) patchProblems {
 	if !plan.Against.IsZero() {
 		p.needs, p.policy = []string{plan.Against.String()}, plan.Against.String()
 	}
+	p.running = map[string]string{}
 	for _, r := range plan.Refused {
+		folder, _ := signing.SplitUnitName(plan.Environments, r.Unit)
+		p.running[r.Unit] = p.policy
+		p.running[folder] = p.policy
 		p.refused = append(p.refused, r.Unit)
 		p.refusedFields[r.Unit] = append(p.refusedFields[r.Unit], r.Field)
 	}
@@ -203,6 +212,8 @@ func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags 
 	job.clusters[0].addApprovedNeeds(cmd.Context(), tree.dir, st)
 	if t.Deployment == "" {
 		job.scope = &patchScope{branch: st.Sync.Branch}
+	} else if err := job.clusters[0].addRunningRisks(tree, t.Deployment); err != nil {
+		return err
 	}
 	if t.Deployment == signing.TrustUnit && len(job.clusters[0].refused) == 0 {
 		job.addsDowngrades = slices.ContainsFunc(st.Cluster.WarningDetails, func(w status.Warning) bool {
@@ -251,6 +262,9 @@ func PrintPatchHint(ctx context.Context, out io.Writer, st *status.Status, t cli
 	if output != "table" && output != "wide" {
 		return
 	}
+	if d, err := cli.SelectTarget(st, t); t.Deployment != "" && err == nil && hasOnlyRisks(d) {
+		fmt.Fprintf(out, patchHint, statusPatchCommand(d.DisplayName()))
+	}
 	all := problemsInStatus(st, t.Deployment)
 	units := slices.DeleteFunc(all.refused, func(unit string) bool { return advisesPatch(st, unit) })
 	for _, wait := range all.waits {
@@ -269,6 +283,15 @@ func PrintPatchHint(ctx context.Context, out io.Writer, st *status.Status, t cli
 		}
 		job.printHint(ctx, out)
 	}
+}
+
+// patchHint takes the command that prints a patch.
+const patchHint = "\nTo get the fix as a patch, run in a clone: %s\n"
+
+// hasOnlyRisks reports whether the patch for a deployment offers the choices for the risks of its running revision.
+func hasOnlyRisks(d *status.Deployment) bool {
+	hasRisks := slices.ContainsFunc(d.Ignored, func(f status.IgnoredField) bool { return f.Patchable })
+	return hasRisks && d.Sync != status.AxisInvalid && len(d.DataWaits) == 0
 }
 
 // statusPatchCommand returns the command that prints the patch for a deployment, or for the trust policy.
@@ -301,14 +324,16 @@ type patchJob struct {
 
 // printHint prints the job's command if a patch exists.
 func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
-	if j.addSecondWriters() != nil {
+	if j.addSecondWriters() != nil || j.addRisks(ctx) != nil {
 		return
 	}
 	if _, err := j.limit(ctx); err != nil {
 		return
 	}
 	hasEdit := func(w dryrun.DataWait) bool { return slices.ContainsFunc(w.Remedies, status.IsEdit) }
-	exists := slices.ContainsFunc(j.clusters, func(p patchProblems) bool { return slices.ContainsFunc(p.waits, hasEdit) })
+	exists := slices.ContainsFunc(j.clusters, func(p patchProblems) bool {
+		return len(p.risks) > 0 || slices.ContainsFunc(p.waits, hasEdit)
+	})
 	if !exists && j.tree != nil {
 		steps, err := patchTrust(ctx, j.tree, j.clusters)
 		exists = err == nil && len(steps) > 0
@@ -317,7 +342,7 @@ func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
 		j.printSecondWriters(out)
 	}
 	if exists {
-		fmt.Fprintf(out, "\nTo get the fix as a patch, run in a clone: %s\n", j.command)
+		fmt.Fprintf(out, patchHint, j.command)
 	}
 }
 
@@ -329,6 +354,9 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		}
 	}
 	if err := j.addSecondWriters(); err != nil {
+		return err
+	}
+	if err := j.addRisks(ctx); err != nil {
 		return err
 	}
 	leftOut, err := j.limit(ctx)
@@ -375,7 +403,7 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		}
 		steps = append(steps, more...)
 	}
-	subject := "Select the data of volumes"
+	subject := "Protect the data"
 	if len(j.tree.changed()) == 0 && j.limitsReach { // the fix for another problem must not cut off previews
 		subject = "Limit the reach of previews"
 		if steps, err = patchReach(j.tree, j.scope.folder); err != nil {

@@ -23,10 +23,10 @@ const resetValue = "!reset null"
 
 var errNoChoice = errors.New("no patch: choose a remedy for each problem that has no default")
 
-// remedyMenu holds the remedies for each wait for data.
+// remedyMenu holds the remedies for each wait for data, and for each risk.
 type remedyMenu []*remedyQuestion
 
-// remedyQuestion is one wait, with its remedies.
+// remedyQuestion is one problem, with its remedies.
 type remedyQuestion struct {
 	problem  string
 	options  []*remedyOption
@@ -34,54 +34,91 @@ type remedyQuestion struct {
 	fallback *remedyOption // applies without a choice; may be nil
 }
 
-// remedyOption is a remedy whose edit has been validated.
+// remedyOption is a remedy that a patch can write.
 type remedyOption struct {
 	number       int
-	remedy       verified.Remedy
-	edit         composeedit.VolumeEdit
+	edit         remedyEdit
 	unit         fleet.Draft
 	environments []string
+}
+
+// remedyEdit changes the files of one deployment's folder.
+type remedyEdit interface {
+	// subject names the edited part, and describe returns the purpose and the lines of the edit.
+	subject() string
+	describe() string
+	apply(files composeedit.Files) (composeedit.Files, error)
+}
+
+// dataRemedy is the validated edit for a wait.
+type dataRemedy struct {
+	remedy verified.Remedy
+	edit   composeedit.VolumeEdit
 }
 
 // newRemedyMenu numbers the edits. It ignores the files that a remedy names, and finds the deployment in the clone.
 func newRemedyMenu(tree *patchTree, clusters []patchProblems, otherWaits []dryrun.DataWait) (menu remedyMenu, err error) {
 	seen, count := map[string]bool{}, 0
 	for _, p := range clusters {
-		if len(p.waits) == 0 {
-			continue
-		}
-		units, err := tree.drafts(p.environments)
+		questions, err := waitQuestions(tree, p, otherWaits)
 		if err != nil {
 			return nil, err
 		}
-		for _, wait := range p.waits {
-			unit, found := units[wait.Deployment]
-			if !found {
-				return nil, fmt.Errorf("no patch: this clone has no deployment %q", wait.Deployment)
-			}
-			q := &remedyQuestion{problem: unit.String() + ": " + wait.Problem}
+		for _, risk := range p.risks {
+			questions = append(questions, risk.question())
+		}
+		for _, q := range questions {
 			if seen[q.problem] { // several clusters run a deployment without environments
 				continue
 			}
-			for _, r := range wait.Remedies {
-				if !status.IsEdit(r) {
-					q.manual = append(q.manual, r.String())
-					continue
-				}
+			seen[q.problem] = true
+			menu = append(menu, q)
+			for _, o := range q.options {
 				count++
-				o := &remedyOption{count, r, volumeEditOf(r, unit), unit, p.environments}
-				if err := o.edit.Validate(); err != nil {
-					return nil, fmt.Errorf("no patch: the remedy for %s is invalid: %w", unit, err)
-				}
-				q.options = append(q.options, o)
+				o.number = count
+				o.environments = p.environments
 			}
-			if hasDefault(wait, slices.Concat(p.waits, otherWaits)) && (!q.options[0].hidesData() || isNewWriter(wait, p)) {
-				q.fallback = q.options[0]
-			}
-			menu, seen[q.problem] = append(menu, q), true
 		}
 	}
 	return menu, nil
+}
+
+// waitQuestions returns the remedies for the waits of one cluster, without numbers.
+func waitQuestions(tree *patchTree, p patchProblems, otherWaits []dryrun.DataWait) (questions []*remedyQuestion, err error) {
+	if len(p.waits) == 0 {
+		return nil, nil
+	}
+	units, err := tree.drafts(p.environments)
+	if err != nil {
+		return nil, err
+	}
+	for _, wait := range p.waits {
+		unit, found := units[wait.Deployment]
+		if !found {
+			return nil, fmt.Errorf("no patch: this clone has no deployment %q", wait.Deployment)
+		}
+		q := &remedyQuestion{problem: unit.String() + ": " + wait.Problem}
+		isFirstSafe := false
+		for _, r := range wait.Remedies {
+			if !status.IsEdit(r) {
+				q.manual = append(q.manual, r.String())
+				continue
+			}
+			edit := &dataRemedy{r, volumeEditOf(r, unit)}
+			if err := edit.edit.Validate(); err != nil {
+				return nil, fmt.Errorf("no patch: the remedy for %s is invalid: %w", unit, err)
+			}
+			if len(q.options) == 0 {
+				isFirstSafe = !edit.hidesData() || isNewWriter(wait, p)
+			}
+			q.options = append(q.options, &remedyOption{unit: unit, edit: edit})
+		}
+		if isFirstSafe && hasDefault(wait, slices.Concat(p.waits, otherWaits)) {
+			q.fallback = q.options[0]
+		}
+		questions = append(questions, q)
+	}
+	return questions, nil
 }
 
 // volumeEditOf converts a remedy. It drops the tags for merging, because the clone's files determine whether they are needed.
@@ -125,14 +162,14 @@ func isNewWriter(wait dryrun.DataWait, p patchProblems) bool {
 }
 
 // hidesData reports whether the service may stop seeing some of its data. It does not rely on the node's flag only.
-func (o *remedyOption) hidesData() bool {
+func (o *dataRemedy) hidesData() bool {
 	_, restores := o.edit.Set[verified.KeyRestore]
 	_, picksCopy := o.edit.Set[verified.KeyHome]
 	startsEmpty := o.edit.Set[verified.KeyFrom] == "none" || o.remedy.LeaveData != ""
 	return o.remedy.HidesWrites || restores || picksCopy || startsEmpty || slices.Contains(o.edit.Remove, "driver_opts")
 }
 
-// choose returns the remedy of each wait that has an edit.
+// choose returns the remedy of each problem that has an edit.
 func (m remedyMenu) choose(numbers []int) (chosen []*remedyOption, err error) {
 	unused := slices.Clone(numbers)
 	for _, q := range m {
@@ -159,7 +196,7 @@ func (m remedyMenu) print(out io.Writer) {
 	for _, q := range m {
 		printWrapped(out, "", q.problem)
 		for _, o := range q.options {
-			text := o.describe()
+			text := o.edit.describe()
 			if o == q.fallback {
 				text += " This is the default."
 			}
@@ -171,8 +208,7 @@ func (m remedyMenu) print(out io.Writer) {
 	}
 }
 
-// describe returns the purpose and the lines of the edit.
-func (o *remedyOption) describe() string {
+func (o *dataRemedy) describe() string {
 	var lines []string
 	for _, key := range slices.Sorted(maps.Keys(o.edit.Set)) {
 		lines = append(lines, "sets `"+key+": "+o.edit.Set[key]+"`")
@@ -196,8 +232,14 @@ func (o *remedyOption) describe() string {
 	return text
 }
 
-// apply edits the tree, and returns a description of the edit.
-func (o *remedyOption) apply(tree *patchTree) ([]string, error) {
+func (o *dataRemedy) subject() string {
+	if o.remedy.LeaveData != "" {
+		return "service " + o.remedy.Service
+	}
+	return "volume " + o.edit.Volume
+}
+
+func (o *dataRemedy) apply(files composeedit.Files) (composeedit.Files, error) {
 	services := composeedit.ServiceEdit{
 		Deployment:  o.edit.Deployment,
 		Prefix:      o.edit.Prefix,
@@ -207,21 +249,23 @@ func (o *remedyOption) apply(tree *patchTree) ([]string, error) {
 		Service:     o.remedy.Service,
 		LeaveData:   o.remedy.LeaveData,
 	}
-	files, err := services.Apply(tree.folder(o.edit.Prefix))
-	if err == nil && len(o.edit.Set)+len(o.edit.Remove) > 0 {
-		files, err = o.edit.Apply(files)
+	files, err := services.Apply(files)
+	if err != nil || len(o.edit.Set)+len(o.edit.Remove) == 0 {
+		return files, err
 	}
+	return o.edit.Apply(files)
+}
+
+// apply edits the tree, and returns a description of the edit.
+func (o *remedyOption) apply(tree *patchTree) ([]string, error) {
+	files, err := o.edit.apply(tree.folder(o.unit.Path()))
 	if err != nil {
 		return nil, fmt.Errorf("no patch for %s: %w", o.unit, err)
 	}
 	for name, data := range files {
-		tree.write(o.edit.Prefix+"/"+name, data)
+		tree.write(o.unit.Path()+"/"+name, data)
 	}
-	subject := "volume " + o.edit.Volume
-	if o.remedy.LeaveData != "" {
-		subject = "service " + o.remedy.Service
-	}
-	steps := []string{fmt.Sprintf("Edits %s of %s (remedy %d). %s", subject, o.unit, o.number, o.describe())}
+	steps := []string{fmt.Sprintf("Edits %s of %s (remedy %d). %s", o.edit.subject(), o.unit, o.number, o.edit.describe())}
 	units, err := tree.drafts(o.environments)
 	if err != nil {
 		return nil, err

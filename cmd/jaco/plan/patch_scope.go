@@ -81,18 +81,20 @@ func (j *patchJob) limit(ctx context.Context) (notes []string, err error) {
 			p.refused = slices.DeleteFunc(p.refused, func(unit string) bool { return unit == signing.TrustUnit })
 			leaveOut(signing.TrustUnit, "")
 		}
-		all := slices.Clone(p.waits)
-		p.waits = slices.DeleteFunc(p.waits, func(w dryrun.DataWait) bool {
-			draft, isDeployment := work.drafts[w.Deployment] // otherwise the menu reports the error
+		isForeign := func(name string) bool {
+			draft, isDeployment := work.drafts[name] // otherwise the menu reports the error
 			if !isDeployment {
 				return false
 			}
 			if changed, _ := work.changeOf(ctx, draft); changed {
 				return false
 			}
-			leaveOut(w.Deployment, "")
+			leaveOut(name, "")
 			return true
-		})
+		}
+		all := slices.Clone(p.waits)
+		p.waits = slices.DeleteFunc(p.waits, func(w dryrun.DataWait) bool { return isForeign(w.Deployment) })
+		p.risks = slices.DeleteFunc(p.risks, func(r openRisk) bool { return isForeign(r.unit.Name) })
 		j.otherWaits = append(j.otherWaits, all...)
 	}
 	return notes, nil

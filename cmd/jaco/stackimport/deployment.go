@@ -102,6 +102,7 @@ func (d *deployment) convert(ctx context.Context) error {
 	if d.compile(); len(d.problems) == 0 && d.compiled != nil {
 		d.compareWithRunning()
 		d.noteOneShotServices()
+		return d.answerRisks()
 	}
 	return nil
 }

@@ -46,6 +46,9 @@ volumes:
     driver_opts: {type: overlay, device: overlay, o: "lowerdir=%[2]s/lower,upperdir=%[2]s/upper,workdir=%[2]s/work"}
 `
 
+// sevenBackupsTime limits an update that first backs up all data of copiesCompose.
+const sevenBackupsTime = 3 * settleTime
+
 // TestEveryKindOfData has only a target. An update backs up each replica's copies, and a volume with its own storage.
 // The test then follows the advice of the restore command for each copy.
 func TestEveryKindOfData(t *testing.T) {
@@ -62,10 +65,10 @@ func TestEveryKindOfData(t *testing.T) {
 	allow(t, c, dir, "bind:"+dir+"/srv", "volume-driver:local")
 	for release := range 2 {
 		c.Deploy(map[string]string{stage.Path("shop"): fmt.Sprintf(copiesCompose, release, dir)})
-		c.Settle(settleTime)
+		c.Settle(sevenBackupsTime)
 	}
 	var saved []status.Backup
-	c.Eventually(settleTime, "the backups", func(st *status.Status) (bool, string) {
+	c.Eventually(sevenBackupsTime, "the backups", func(st *status.Status) (bool, string) {
 		saved = stage.DataBackups(st)
 		isMissing := func(s status.Backup) bool { return s.State != status.BackupOK || len(updateBackups(&s)) == 0 }
 		isComplete := len(saved) == 7 && !slices.ContainsFunc(saved, isMissing)
@@ -98,7 +101,7 @@ func TestEveryKindOfData(t *testing.T) {
 	compose = strings.Replace(compose, "NAME: remote", "NAME: not-restored", 1)
 	compose = strings.Replace(compose, "\nservices:\n", "\nservices:\n"+fmt.Sprintf(reader, strings.Join(mounts, ", ")), 1)
 	c.Deploy(map[string]string{stage.Path("shop"): compose + strings.Join(volumes, "")})
-	c.Settle(settleTime)
+	c.Settle(sevenBackupsTime)
 	want["remote"] = "remote"
 	root := filepath.Dir((&backups{Cluster: c}).path(t))
 	for name, text := range want {

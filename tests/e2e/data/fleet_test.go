@@ -85,6 +85,9 @@ func (d database) compose(deployment string) string {
 	}
 	if isNamed {
 		options := ""
+		if d.replicas > 1 {
+			options = "x-jaco-shared: false"
+		}
 		if d.from != "" {
 			options = "x-jaco-from: " + d.from
 		}

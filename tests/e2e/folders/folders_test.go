@@ -63,6 +63,7 @@ func site(version string) map[string]string {
     volumes:
       - ./nginx.conf:/etc/nginx/nginx.conf:ro
       - ./pages/:/usr/share/nginx/html
+    x-jaco-leave-data: [/usr/share/nginx/html]
     tmpfs: /tmp
     healthcheck: {test: [CMD, /web, -probe, "http://127.0.0.1/version"], interval: 5s}
     deploy: {replicas: 3, update_config: {monitor: 1s}}

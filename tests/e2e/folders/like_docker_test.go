@@ -100,9 +100,9 @@ func checkTemplates(t *testing.T, c *stage.Cluster) {
 
 func checkOwner(t *testing.T, c *stage.Cluster) {
 	compose := `services:
-  numeric: {image: "shell:1", user: "1000:1000", volumes: ["./data:/data", "./config:/config"]}
-  named: {image: "shell:1", user: "app:staff", volumes: ["./named:/data", "./config:/config"]}
-  from-image: {image: "shell:user", volumes: ["./pinned:/data", "./config:/config:Z"]}
+  numeric: {image: "shell:1", user: "1000:1000", volumes: ["./data:/data", "./config:/config"], x-jaco-leave-data: /config}
+  named: {image: "shell:1", user: "app:staff", volumes: ["./named:/data", "./config:/config"], x-jaco-leave-data: /config}
+  from-image: {image: "shell:user", volumes: ["./pinned:/data", "./config:/config:Z"], x-jaco-leave-data: /config}
 volumes:
   folder-pinned: {x-jaco-node: ` + c.Any().Name() + "}\n"
 	push(c, map[string]string{stage.Path("owned"): compose, "deployments/owned/data/.gitkeep": "", "deployments/owned/config/app.ini": "a\n"})
@@ -128,6 +128,7 @@ func checkNested(t *testing.T, c *stage.Cluster) {
     user: "1000"
     read_only: true
     volumes: [%s, "./motd:/srv/a/file:ro", "./site:/srv/b/folder:ro", "%[1]s:/srv/volume", /srv/anonymous, "./%[1]s:/srv/data"]
+    x-jaco-leave-data: /srv
     tmpfs: [/srv/tmp, "/srv/run:exec"]
     configs: [{source: motd, target: /srv/b/folder/config}]
     secrets: [{source: key, target: /srv/c/key}]

@@ -1,0 +1,80 @@
+package composeedit
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// RiskAnswer writes one choice for a risk of a deployment.
+type RiskAnswer struct {
+	Deployment  string // the deployment's name on the cluster
+	Prefix      string // the deployment's folder in the repository
+	Environment string // "" for a deployment without environments
+	Key         string // see desired.Risk
+	Edit        desired.RiskEdit
+}
+
+// Apply returns the edited files. It edits the last compose file, which for an environment is a file of that environment.
+func (a *RiskAnswer) Apply(files Files) (Files, error) {
+	folder := &Restore{Deployment: a.Deployment, Prefix: a.Prefix, Environment: a.Environment}
+	before, err := folder.compile(files)
+	if err != nil {
+		return nil, err
+	}
+	files = maps.Clone(files)
+	file, err := folder.lastFile(files)
+	if err != nil {
+		return nil, err
+	}
+	if files[file], err = edit(files[file], func(d *document) { d.answerRisk(before, a.Edit) }); err != nil {
+		return nil, fmt.Errorf("edit %s: %w", path.Join(a.Prefix, file), err)
+	}
+	after, err := folder.compile(files)
+	if err != nil || slices.ContainsFunc(after.Risks, func(r desired.Risk) bool { return r.Key == a.Key }) {
+		return nil, errors.Join(fmt.Errorf("the edit would not have the intended effect on %s", a.Prefix), err)
+	}
+	return files, nil
+}
+
+func (d *document) answerRisk(before *desired.Deployment, answer desired.RiskEdit) {
+	switch e := answer.(type) {
+	case desired.MountReadOnly:
+		d.makeReadOnly(before.Service(e.Service), e.Target)
+	case desired.LeaveData:
+		d.addLeaveData(before.Service(e.Service), e.Target)
+	case desired.ShareVolume:
+		d.set(d.mapping(d.mapping(d.root, "volumes"), e.Volume), "x-jaco-shared", scalar(strconv.FormatBool(e.Shared)))
+	}
+}
+
+// makeReadOnly edits a mount of repository files. A mount that the file lacks is added, and then overrides the mount of
+// an earlier file.
+func (d *document) makeReadOnly(s *desired.Service, target string) {
+	at := slices.IndexFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == target })
+	m := s.Container.Mounts[at]
+	list, at := d.mounts(d.service(s), target)
+	if at < 0 {
+		list.Content = append(list.Content, scalar(strings.ReplaceAll("./"+m.Source+":"+target+":ro", "$", "$$")))
+		return
+	}
+	item := list.Content[at]
+	if item.Kind == yaml.MappingNode {
+		d.set(item, "read_only", scalar("true"))
+		return
+	}
+	options := []string{"ro"}
+	if mount, last, _ := strings.CutLast(item.Value, ":"); !path.IsAbs(last) {
+		item.Value = mount
+		options = append(options, slices.DeleteFunc(strings.Split(last, ","), func(o string) bool { return o == "rw" })...)
+	}
+	item.Value += ":" + strings.Join(options, ",")
+}

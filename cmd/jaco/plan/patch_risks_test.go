@@ -1,0 +1,72 @@
+package plan_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/status"
+)
+
+// riskyWeb has a writable folder from the repository in each syntax, and replicas with separate copies of a volume.
+const riskyWeb = `  web:
+    image: web:1
+    deploy: {replicas: 2}
+    volumes:
+      - ./config:/a   # the settings
+      - ./config:/b:rw,z
+      - {type: bind, source: ./config, target: /c}
+      - ./uploads:/uploads
+`
+
+var riskyShop = strings.Replace(patchShop, "services:\n", "services:\n"+riskyWeb, 1)
+
+// addRisks is a script that writes the text in place of %s to the compose files of shop.
+const addRisks = "cd deployments/shop && mkdir config && echo a > config/app.ini && " +
+	"for f in $(find . -name compose.yaml); do cat > $f <<'END'\n%sEND\ndone"
+
+func TestPatchAnswersRisks(t *testing.T) {
+	for name, l := range patchLayouts {
+		t.Run(name, func(t *testing.T) {
+			m := newPatchTeam(t, l)
+			m.Sh(strings.Replace(addRisks, "%s", riskyShop, 1))
+			out, _ := m.Streams("status plan --offline")
+			wantParts(t, out, "compose.yaml:7", ":ro", "x-jaco-leave-data", "x-jaco-shared", "plan --offline --patch")
+			patch, _ := m.ApplyPatch("status plan --offline --patch")
+			wantCleanPlan(m)
+			wantParts(t, patch, "./config:/a:ro", "x-jaco-shared: true", "!leave-data")
+			if name == "plain" {
+				wantParts(t, patch, "# the settings", "./config:/b:ro,z", "target: /c, read_only: true")
+			}
+		})
+	}
+}
+
+func TestOnePatchGrantsAndAcceptsRisks(t *testing.T) {
+	m := newPatchTeam(t, patchLayouts["plain"])
+	m.Sh(strings.Replace(addRisks, "%s", strings.Replace(riskyShop, "web:1\n", "web:1\n    pid: host\n", 1), 1))
+	patch, _ := m.ApplyPatch("status plan --offline --patch --choose 2 --choose 4 --choose 8")
+	wantParts(t, patch, "pid:host", "x-jaco-leave-data: [/a, /b]", "read_only: true", "x-jaco-shared: false")
+	m.As("root").Sh("git commit -qm Grant trust.yaml")
+	wantCleanPlan(m)
+}
+
+// TestStatusPatchAnswersRisks pushes the risks without a plan. If they already run, no choice is the default.
+func TestStatusPatchAnswersRisks(t *testing.T) {
+	m := newPatchTeam(t, patchLayouts["plain"])
+	node := serveReports(m)
+	m.As("alice").Sh(strings.Replace(addRisks, "%s", riskyShop, 1) + "\ngit add . && git commit -qm Risks")
+	m.Push()
+
+	node.report("shop", status.AxisSynced)
+	m.WantNoPatch("status shop --patch", "1. To forbid writes", "--choose")
+	chosen, _ := m.Streams("status shop --patch --choose 1,3,5,7")
+
+	node.report("shop", status.AxisInvalid)
+	wantParts(t, m.Run("", "status shop"), "jaco status shop --patch")
+	patch, notes := m.ApplyPatch("status shop --patch")
+	if patch != chosen {
+		t.Errorf("the patch for the running revision is\n%s\nbut for the refused revision\n%s", chosen, patch)
+	}
+	m.SignPrinted(notes)
+	wantParts(t, m.Run("", "status plan --offline --base HEAD~2"), "!is lost", "!own copy")
+}

@@ -1,0 +1,105 @@
+package desired
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A risk is a known way in which a revision can lose or leak something, and that no line of its files has accepted. A
+// revision that adds a risk is refused. A risk that the running revision already has only causes a warning, so that an
+// upgrade stops nothing. The conditions of a risk therefore decide verdicts, and must not change within one version of
+// signing.Rules.
+
+// Risk is one risk of a deployment.
+type Risk struct {
+	// Problem has the position and the description, without the choices.
+	Problem Problem
+	// Key identifies the risk across revisions.
+	Key     string
+	Choices []RiskChoice
+}
+
+// RiskChoice is one way to resolve or accept a risk.
+type RiskChoice struct {
+	Purpose string // completes the phrase "to …"
+	Step    string // the instruction
+	// Edit is nil if the user must follow the instruction manually.
+	Edit RiskEdit
+	// IsDefault is set if a patch may select this choice for a risk that a revision adds.
+	IsDefault bool
+}
+
+// RiskEdit is the edit that a RiskChoice describes. It is one of the types below.
+type RiskEdit interface{ isRiskEdit() }
+
+// MountReadOnly makes the mount of a service at Target read-only.
+type MountReadOnly struct{ Service, Target string }
+
+// LeaveData adds Target to x-jaco-leave-data of a service.
+type LeaveData struct{ Service, Target string }
+
+// ShareVolume sets x-jaco-shared of a volume.
+type ShareVolume struct {
+	Volume string
+	Shared bool
+}
+
+func (MountReadOnly) isRiskEdit() {}
+func (LeaveData) isRiskEdit()     {}
+func (ShareVolume) isRiskEdit()   {}
+
+// String returns the choice as a part of a message.
+func (c RiskChoice) String() string { return "to " + c.Purpose + ", " + c.Step }
+
+// message returns the description and the choices.
+func (r *Risk) message() string {
+	parts := []string{r.Problem.Message}
+	for _, c := range r.Choices {
+		parts = append(parts, c.String())
+	}
+	return sanitize(strings.Join(parts, "; "))
+}
+
+// riskf records a risk at a field of the compose file, and adds its warning.
+func (b *builder) riskf(steps []string, risk Risk, format string, args ...any) {
+	risk.Problem.Message = sanitize(fmt.Sprintf(format, args...))
+	b.warnf(steps, "%s", risk.message())
+	note := &(*b.rep.notes)[len(*b.rep.notes)-1]
+	note.IsRisk = true
+	risk.Problem.File = note.File
+	risk.Problem.Line = note.Line
+	risk.Problem.Field = note.Field
+	b.risks = append(b.risks, risk)
+}
+
+// AddedRisks returns the risks of d that none of the other revisions has. Those revisions may be nil.
+func (d *Deployment) AddedRisks(others ...*Deployment) []Risk {
+	known := map[string]bool{}
+	for _, other := range others {
+		for i := 0; other != nil && i < len(other.Risks); i++ {
+			known[other.Risks[i].Key] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(d.Risks), func(r Risk) bool { return known[r.Key] })
+}
+
+// riskProblems refuses a new revision, which may be nil, for the risks that it adds. A renamed deployment is compared
+// with its former self, and a new environment with the folder's first environment.
+func riskProblems(d *Deployment, active map[string]*Deployment, terms *Terms) (problems Problems) {
+	if d == nil || !terms.RefusesRisks {
+		return nil
+	}
+	was := active[d.Name]
+	if was == nil {
+		was = active[d.Folder]
+	}
+	added := d.AddedRisks(was, terms.Gone[terms.Renamed[d.Name]])
+	for _, r := range added[:min(len(added), maxProblems)] {
+		problem := r.Problem
+		problem.Message = "refused: " + r.message()
+		problem.IsRisk = true
+		problems = append(problems, problem)
+	}
+	return problems
+}
