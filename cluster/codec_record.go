@@ -36,7 +36,7 @@ func (w *encoder) node(v Node) *jacov1.Node {
 		Name: v.Name, Address: v.Address, CertificateKey: w.digest(v.CertificateKey), SealKey: v.SealKey,
 		KeyStage: string(v.Rotation.Stage), NextKey: w.digest(v.Rotation.NextKey),
 		State: string(v.State), Since: w.time(v.Since), Reason: w.text(v.Reason), Version: v.Version,
-		Cause: string(v.Cause), ClockWarning: w.text(v.ClockWarning),
+		Cause: string(v.Cause), ClockWarning: w.text(v.ClockWarning), HostAddresses: w.text(string(v.HostAddresses)),
 		Cpu: v.CPU, Memory: v.Memory, CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 	}
 }
@@ -46,7 +46,7 @@ func (r *decoder) node(m *jacov1.Node) Node {
 		Name: m.GetName(), Address: m.GetAddress(), CertificateKey: r.digest(m.GetCertificateKey()), SealKey: m.GetSealKey(),
 		Rotation: NodeRotation{Stage: KeyStage(m.GetKeyStage()), NextKey: r.digest(m.GetNextKey())},
 		State:    NodeState(m.GetState()), Since: r.time(m.GetSince()), Reason: m.GetReason(), Version: m.GetVersion(),
-		Cause: NodeCause(m.GetCause()), ClockWarning: m.GetClockWarning(),
+		Cause: NodeCause(m.GetCause()), ClockWarning: m.GetClockWarning(), HostAddresses: HostAddresses(m.GetHostAddresses()),
 		CPU: m.GetCpu(), Memory: m.GetMemory(), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 	}
 }

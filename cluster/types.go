@@ -70,6 +70,8 @@ type Node struct {
 	// reports.
 	CPU    int64
 	Memory int64
+	// HostAddresses keeps its last value while the node is down.
+	HostAddresses HostAddresses
 
 	CreateIndex uint64
 	ModifyIndex uint64

@@ -30,6 +30,7 @@ const (
 	refusedCopy
 	refusedConstraint
 	refusedHosts
+	refusedHostAddress
 	refusedNetworkPath
 	refusedMemory
 	refusedCPU
@@ -92,8 +93,8 @@ func (pl *placer) filterNode(q *request, i int) refusal {
 	return maxRefusal(q, n)
 }
 
-// fixedRefusal checks a node against the spec's placement constraints and list of hosts. Only a
-// commit can change the result.
+// fixedRefusal checks a node against the spec's placement constraints, list of hosts and published addresses.
+// Only a commit or a new address can change the result.
 func fixedRefusal(spec *desired.Service, n *node) refusal {
 	for i, c := range spec.Placement.Constraints {
 		if !c.Allows(n.name, n.labels) {
@@ -102,6 +103,9 @@ func fixedRefusal(spec *desired.Service, n *node) refusal {
 	}
 	if spec.Placement.Strategy == desired.Hosts && !slices.Contains(spec.Placement.Hosts, n.name) {
 		return refusal{kind: refusedHosts}
+	}
+	if i := n.foreignPort(spec); i >= 0 {
+		return refusal{kind: refusedHostAddress, at: i}
 	}
 	return refusal{}
 }
@@ -185,6 +189,8 @@ func describeRefusal(spec *desired.Service, r refusal, nodes int) string {
 		return is + " excluded by the constraint " + describeConstraint(spec.Placement.Constraints[r.at])
 	case refusedHosts:
 		return is + " not listed in the service's hosts"
+	case refusedHostAddress:
+		return is + " without the published address " + spec.Container.Ports[r.at].HostIP
 	case refusedNetworkPath:
 		return has + " not mounted the network file system of the service's host path (mount it, then restart jacod on the node)"
 	case refusedMemory:

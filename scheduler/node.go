@@ -232,6 +232,7 @@ type node struct {
 	ports                   []portUse
 	serviceReplicas         int // active replicas of the service being placed (see countReplicas)
 	pressure                liveness.Pressure
+	knownAddresses          addressIndex // of all nodes
 
 	meshNode        *cluster.MeshNode // nil if the node is not in the mesh
 	getsBlock       bool              // this plan allocates a block to the node

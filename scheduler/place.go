@@ -77,13 +77,14 @@ func (q *request) staysWithData() bool {
 // admits reports whether the constraints and hosts allow the replica on the i-th node.
 func (q *request) admits(i int) bool { return q.eligible == nil || q.eligible[i] || q.staysWithData() }
 
-// eligibleNodes reports, by node index, whether the constraints and hosts of spec allow the node. It
-// returns nil if spec has neither. Services with the same rules share the cached result.
+// eligibleNodes reports, by node index, whether spec passes fixedRefusal on the node. It
+// returns nil if spec has no such rules. Services with the same rules share the cached result.
 func (ns *nodeSet) eligibleNodes(spec *desired.Service) []bool {
-	if len(spec.Placement.Constraints) == 0 && spec.Placement.Strategy != desired.Hosts {
+	addresses := publishedAddresses(spec)
+	if len(spec.Placement.Constraints) == 0 && spec.Placement.Strategy != desired.Hosts && addresses == "" {
 		return nil
 	}
-	key := placementKey(spec.Placement)
+	key := placementKey(spec.Placement) + addresses
 	if known, ok := ns.eligible[key]; ok {
 		return known
 	}

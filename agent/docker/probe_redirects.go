@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -18,8 +19,8 @@ const (
 )
 
 // followRedirects follows the redirects that begin with the check's first response, as a browser would. It returns an
-// error only for a loop or a status from 500. Any other end may be a page that the container rightly refuses to the
-// check.
+// error only for a loop, a timeout or a status from 500. Any other end may be a page that the container rightly refuses
+// to the check.
 func (p *probe) followRedirects(ctx context.Context, response *probeResponse) error {
 	if !isRedirect(response) || p.target.Serves == nil {
 		return nil
@@ -46,7 +47,11 @@ func (p *probe) followRedirects(ctx context.Context, response *probeResponse) er
 		jar.SetCookies(at, response.cookies)
 		at = next
 		pathVisits[at.Path]++
-		if response, err = p.get(ctx, at.RequestURI(), jar.Cookies(at)); err != nil {
+		response, err = p.get(ctx, at.RequestURI(), jar.Cookies(at))
+		if err != nil && ctx.Err() != nil {
+			return fmt.Errorf("%w after a redirect", probeError(ctx, p.check, err))
+		}
+		if err != nil {
 			return nil
 		}
 		if response.status >= http.StatusInternalServerError {

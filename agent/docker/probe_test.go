@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -159,6 +160,26 @@ func TestProbeFollowsRedirects(t *testing.T) {
 	withoutTLS := &desired.NodeCheck{Path: "/https", Port: at.Port(), Host: "shop.test", Timeout: time.Hour}
 	if err := new(Engine).Probe(t.Context(), target, withoutTLS); err != nil {
 		t.Errorf("the check has followed a redirect to HTTPS, which the route does not serve: %v", err)
+	}
+}
+
+func TestProbeFailsOnAHangAfterARedirect(t *testing.T) {
+	ctx, expire := context.WithCancel(t.Context())
+	defer expire()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/home" {
+			http.Redirect(w, r, "/login", http.StatusFound)
+			return
+		}
+		expire()
+		<-r.Context().Done()
+	}))
+	defer server.Close()
+	at := netip.MustParseAddrPort(server.Listener.Addr().String())
+	target := engine.ProbeTarget{Address: at.Addr(), Serves: func(_, _ string) bool { return true }}
+	err := new(Engine).Probe(ctx, target, &desired.NodeCheck{Path: "/home", Port: at.Port(), Timeout: time.Hour})
+	if want := "GET /home: no answer within 1h0m0s after a redirect"; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
 	}
 }
 

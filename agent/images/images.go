@@ -169,7 +169,11 @@ func (m *Manager) Choose(ctx, run context.Context, s Start) (Key, engine.Image, 
 			return recorded, img, err
 		}
 	}
-	img, err := m.Get(ctx, run, key)
+	get := m.puller.image
+	if m.history.isUpdate(s) {
+		get = m.puller.imageForUpdate
+	}
+	img, err := get(ctx, run, key)
 	if IsPullFailure(err) {
 		if pinned, ran, found := m.history.imageThatRan(ctx, s.Deployment, s.Service); found {
 			m.puller.Log.Warn("cannot pull an image; starting the image that the service ran before", "replica", s.Replica, "error", err)

@@ -122,21 +122,20 @@ func TestConcurrentRequestsShareOnePull(t *testing.T) {
 	})
 }
 
-func TestPrefetchReportsUnknownImageAfterRetries(t *testing.T) {
+func TestPrefetchGivesTheRegistryMinutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New(newDeps(&registry{}), testConfig)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		attempts := 0
+		began := time.Now()
 		m.Prefetch(ctx, t.Context(), Key{reference: "missing"}, func(err error) {
-			attempts++
 			if IsUnknown(err) {
 				cancel()
 			}
 		})
 		m.Wait()
-		if attempts != maxPulls {
-			t.Errorf("%d attempts until the image was unknown, want %d", attempts, maxPulls)
+		if waited := time.Since(began); waited < 2*time.Minute || waited > 3*time.Minute {
+			t.Errorf("the image was unknown after %s", waited)
 		}
 	})
 }

@@ -23,7 +23,7 @@ const (
 // image. Only the loop's context, the parameter run, aborts the pull.
 func (m *Manager) Prefetch(ctx, run context.Context, key Key, report func(error)) {
 	for began := time.Now(); ; {
-		_, err := m.Get(ctx, run, key)
+		_, err := m.puller.imageForUpdate(ctx, run, key)
 		if ctx.Err() != nil {
 			return
 		}

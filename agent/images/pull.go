@@ -23,6 +23,10 @@ const (
 	// maxPulls is the number of attempts after which "image not found" is final. An image that was
 	// just pushed may take a moment to appear in the registry.
 	maxPulls = 3
+	// updatePatience is how long an update waits for such an image, while the previous release serves. The pulls are
+	// then at most patientBackoff apart.
+	updatePatience = 2 * time.Minute
+	patientBackoff = 15 * time.Second
 )
 
 // unknownImageError means that the registry does not have an image. Unlike an unreachable registry,
@@ -47,6 +51,8 @@ func IsPullFailure(err error) bool {
 type pullError struct {
 	reference string
 	err       error
+	// mayBeLate is set if the answer may only mean that the image has not been pushed yet.
+	mayBeLate bool
 }
 
 func (e *pullError) Error() string { return "pull " + e.reference + ": " + e.err.Error() }
@@ -83,6 +89,7 @@ type imageJob struct {
 	err     error
 	image   engine.Image
 	tries   int
+	began   time.Time // of the first attempt
 	retryAt time.Time
 }
 
@@ -94,7 +101,23 @@ func newPuller(deps Deps, cfg Config) *puller {
 // *retry.AfterError specifies the time for a retry. Cancelling ctx only stops the wait: the pull
 // continues for the next caller until the loop's context, the parameter run, is done.
 func (p *puller) image(ctx, run context.Context, key Key) (engine.Image, error) {
+	return p.imageJob(run, key).wait(ctx)
+}
+
+// imageForUpdate is like image, but does not give up on an image that may be late before updatePatience has passed.
+func (p *puller) imageForUpdate(ctx, run context.Context, key Key) (engine.Image, error) {
 	j := p.imageJob(run, key)
+	image, err := j.wait(ctx)
+	failure, failed := errors.AsType[*pullError](err)
+	waited := time.Since(j.began)
+	if !failed || !failure.mayBeLate || waited >= updatePatience {
+		return image, err
+	}
+	delay := min(max(waited, p.cfg.BackoffMin), patientBackoff)
+	return image, &retry.AfterError{At: time.Now().Add(delay), Err: failure}
+}
+
+func (j *imageJob) wait(ctx context.Context) (engine.Image, error) {
 	select {
 	case <-ctx.Done():
 		return engine.Image{}, ctx.Err()
@@ -120,9 +143,10 @@ func (p *puller) imageJob(run context.Context, key Key) *imageJob {
 			return old
 		}
 	}
-	j := &imageJob{done: make(chan struct{}), tries: 1}
+	j := &imageJob{done: make(chan struct{}), tries: 1, began: time.Now()}
 	if old != nil {
 		j.tries = old.tries + 1
+		j.began = old.began
 	}
 	p.forgetOldLocked()
 	p.images[key] = j
@@ -180,16 +204,17 @@ func (p *puller) fetch(ctx context.Context, key Key) (engine.Image, error) {
 	defer cancel()
 	account, err := p.Account(pullCtx, key.reference)
 	if err != nil {
-		return engine.Image{}, &pullError{key.reference, err}
+		return engine.Image{}, &pullError{reference: key.reference, err: err}
 	}
 	if err := p.pull(pullCtx, key.reference, account); err != nil {
+		mayBeLate := errors.Is(err, engine.ErrNotFound) || account == nil && loginHint(err) != ""
 		if errors.Is(err, engine.ErrNotFound) {
 			err = &unknownImageError{err}
 		}
 		if hint := cmp.Or(p.Hint(key.reference), loginHint(err)); account == nil && hint != "" {
 			err = fmt.Errorf("%s: %w", hint, err) // first, because a long reason is cut
 		}
-		return engine.Image{}, &pullError{key.reference, err}
+		return engine.Image{}, &pullError{key.reference, err, mayBeLate}
 	}
 	return p.lookup(ctx, key.reference)
 }

@@ -79,12 +79,13 @@ func TestRefusedPullWithoutCredentialsNamesRegistries(t *testing.T) {
 	}
 }
 
-// A wrong password must fail an update as soon as a missing image does, and the next password must get a new pull.
+// A wrong password must fail an update at once, and the next password must get a new pull.
 func TestPrefetchReportsRefusedLoginAfterRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refusing := &refusingEngine{err: errors.New("unauthorized: authentication required")}
 		deps := newDeps(&registry{})
 		deps.Engine = refusing
+		deps.Account = func(context.Context, string) (*engine.Account, error) { return &engine.Account{}, nil }
 		m := New(deps, testConfig)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

@@ -244,6 +244,7 @@ func (tracked *trackedNode) applyHeartbeat(n cluster.Node) cluster.Node {
 	}
 	n.Reason, n.ClockWarning = cluster.JoinReasons(n.Reason, tracked.clockWarning), tracked.clockWarning
 	n.Version = hb.Version
+	n.HostAddresses = cluster.NewHostAddresses(hb.HostAddresses)
 	if hb.CPU != 0 {
 		n.CPU = hb.CPU
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
 	"slices"
@@ -62,6 +63,23 @@ func Addresses() ([]Address, error) {
 // create. Their addresses are private, but are not chosen for advertising, because other nodes
 // usually cannot reach them.
 var containerInterfaces = []string{"docker", "br-", "veth", "jaco", bridgePrefix, "virbr", "cni", "podman", "wg", "tailscale"}
+
+// PublishableAddresses returns the addresses on which users publish ports. It omits the bridges of containers' networks,
+// which come and go. The result is nil if the kernel lets programs bind addresses that the machine does not have.
+func PublishableAddresses(all []Address, proc fs.FS) (addresses []netip.Addr) {
+	for _, family := range []string{"ipv4", "ipv6"} {
+		if value, _ := fs.ReadFile(proc, "sys/net/"+family+"/ip_nonlocal_bind"); string(value) == "1\n" {
+			return nil
+		}
+	}
+	for _, a := range all {
+		isBridge := strings.HasPrefix(a.Interface, bridgePrefix) || strings.HasPrefix(a.Interface, "br-")
+		if a.Address.IsGlobalUnicast() && !isBridge {
+			addresses = append(addresses, a.Address)
+		}
+	}
+	return addresses
+}
 
 // sharedSpace is the range of carrier-grade NAT (RFC 6598), which some clouds and VPNs use.
 var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")

@@ -4028,8 +4028,10 @@ type Node struct {
 	NextKey  []byte `protobuf:"bytes,15,opt,name=next_key,json=nextKey,proto3" json:"next_key,omitempty"`
 	// From format 11 on: why the node is in its state, and the warning about its clock. Earlier
 	// formats have both only in the text of reason.
-	Cause         string `protobuf:"bytes,16,opt,name=cause,proto3" json:"cause,omitempty"`
-	ClockWarning  string `protobuf:"bytes,17,opt,name=clock_warning,json=clockWarning,proto3" json:"clock_warning,omitempty"`
+	Cause        string `protobuf:"bytes,16,opt,name=cause,proto3" json:"cause,omitempty"`
+	ClockWarning string `protobuf:"bytes,17,opt,name=clock_warning,json=clockWarning,proto3" json:"clock_warning,omitempty"`
+	// From format 19 on: the addresses on which the node can publish ports, separated by spaces.
+	HostAddresses string `protobuf:"bytes,18,opt,name=host_addresses,json=hostAddresses,proto3" json:"host_addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4172,6 +4174,13 @@ func (x *Node) GetCause() string {
 func (x *Node) GetClockWarning() string {
 	if x != nil {
 		return x.ClockWarning
+	}
+	return ""
+}
+
+func (x *Node) GetHostAddresses() string {
+	if x != nil {
+		return x.HostAddresses
 	}
 	return ""
 }
@@ -9966,7 +9975,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06branch\x18\x02 \x01(\tR\x06branch\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1f\n" +
 	"\vknown_hosts\x18\x04 \x01(\fR\n" +
-	"knownHosts\"\xdb\x03\n" +
+	"knownHosts\"\x82\x04\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12'\n" +
@@ -9984,7 +9993,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\tkey_stage\x18\x0e \x01(\tR\bkeyStage\x12\x19\n" +
 	"\bnext_key\x18\x0f \x01(\fR\anextKey\x12\x14\n" +
 	"\x05cause\x18\x10 \x01(\tR\x05cause\x12#\n" +
-	"\rclock_warning\x18\x11 \x01(\tR\fclockWarningJ\x04\b\x05\x10\x06\"\xeb\x01\n" +
+	"\rclock_warning\x18\x11 \x01(\tR\fclockWarning\x12%\n" +
+	"\x0ehost_addresses\x18\x12 \x01(\tR\rhostAddressesJ\x04\b\x05\x10\x06\"\xeb\x01\n" +
 	"\bMeshNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +

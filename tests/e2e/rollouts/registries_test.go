@@ -34,6 +34,7 @@ func TestRegistries(t *testing.T) {
 		{"scaling keeps the image", r.scalingKeepsImage},
 		{"pin ends mixed images", r.pinEndsMixedImages},
 		{"commit retries with a rebuilt image", r.commitRetriesWithRebuiltImage},
+		{"image arrives after its commit", r.lateImage},
 		{"new password retries the held revision", r.newPassword},
 		{"credential helper", r.credentialHelper}, // last, because it protects the registry
 	} {
@@ -96,6 +97,28 @@ func stopFirst(deployment, image string, release int) map[string]string {
     environment: {RELEASE: "%d"}
     deploy: {update_config: {order: stop-first}}
 `, image, release)}
+}
+
+// lateImage publishes a tag half a minute after the commit that names it, for both orders of an update.
+func (r registries) lateImage(t *testing.T) {
+	release := func(number int) map[string]string {
+		image := r.Registry.Name(fmt.Sprint("late:", number))
+		files := stopFirst("late-stop", image, number)
+		files[stage.Path("late-start")] = strings.Replace(files[stage.Path("late-stop")], "stop-first", "start-first", 1)
+		return files
+	}
+	r.publish(t, "late:1", 1)
+	r.Deploy(release(1))
+	r.Settle(settleTime)
+	r.Commit(release(2))
+	r.Push()
+	pushed := time.Now()
+	r.Eventually(failTime, "the pulls to fail for a while", func(st *status.Status) (bool, string) {
+		return time.Since(pushed) > 30*time.Second, stage.Summary(st)
+	})
+	r.publish(t, "late:2", 2)
+	r.awaitBuild(t, "late-stop", 2, nil)
+	r.awaitBuild(t, "late-start", 2, nil)
 }
 
 func (r registries) movedTag(t *testing.T) {
