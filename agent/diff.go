@@ -144,6 +144,8 @@ func (d *differ) planReplica(r cluster.Replica) {
 		})
 	case m.uninspected != "" && (c == nil || c.Status == engine.StatusCreated && m.failed == ""):
 		// A start may have created or started a container. Wait for the pending inspection.
+	case d.yieldsDisk(r, c):
+		d.planDiskYield(r, c)
 	case c == nil:
 		d.planWithoutContainer(r)
 	default:

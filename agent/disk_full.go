@@ -19,3 +19,24 @@ func (m *memory) stopOutcome(r cluster.Replica, c *engine.Container, stopped out
 	}
 	return o
 }
+
+// previewDiskReason explains why a preview's replica does not run.
+const previewDiskReason = "previews do not run on a node whose disk is nearly full, so that production keeps the remaining space"
+
+// yieldsDisk reports whether a replica of a preview must not start or keep running. The container may be nil.
+func (d *differ) yieldsDisk(r cluster.Replica, c *engine.Container) bool {
+	hasEnded := c != nil && c.Status.Ended() || c == nil && r.Phase.Live()
+	return d.isDiskLow && !hasEnded && d.view.IsPreview(r.Deployment)
+}
+
+// planDiskYield ends a preview's replica, which also deletes its writable layer and its log. A replica that has not
+// started waits, so that the scheduler can choose another node.
+func (d *differ) planDiskYield(r cluster.Replica, c *engine.Container) {
+	if c != nil && c.Status != engine.StatusCreated {
+		d.setOutcome(r, c, outcome{phase: cluster.Failed, reason: previewDiskReason, blameless: true})
+		return
+	}
+	d.report(r, cluster.ReplicaReport{
+		ID: r.ID, Phase: cluster.Preparing, Reason: previewDiskReason, ReasonCode: cluster.ReplicaDiskFull,
+	})
+}

@@ -205,6 +205,35 @@ func TestDiskFull(t *testing.T) {
 	})
 }
 
+func TestPreviewYieldsDiskSpace(t *testing.T) {
+	for _, isPreview := range []bool{true, false} {
+		inWorld(t, "", func(w *world) {
+			images := w.keepsImages()
+			d := shop("1", 3)
+			if isPreview {
+				d.Preview = &desired.Preview{ID: "1-1"}
+			}
+			w.state.accept(accepted(rev1, d, nil))
+			replicas := assigned("a", "b")
+			w.state.assign(replicas[0])
+			w.advance(time.Minute)
+			w.engine.set("the disk is nearly full", func() { images.disk = 0.91 })
+			w.advance(3 * time.Second)
+			w.state.assign(replicas[1])
+			w.advance(3 * time.Second)
+			if !isPreview {
+				w.advance(time.Minute)
+				w.expect("a=Running b=Running")
+				return
+			}
+			w.expect("a=Failed b=Preparing")
+			w.engine.set("space is freed", func() { images.disk = 0.5 })
+			w.advance(time.Minute)
+			w.expect("a=Failed b=Running")
+		})
+	}
+}
+
 // lastNodeState returns the node state that the agent reported last.
 func (w *world) lastNodeState() string {
 	log := w.log.String()

@@ -191,6 +191,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 		sizes:         l.disk.sizes.bytes,
 		isEmpty:       l.disk.sizes.isEmpty,
 		measureAt:     l.disk.sizes.due,
+		isDiskLow:     l.pressure.reason != "",
 		unnamed:       l.disk.unnamed,
 		lastConverged: l.lastConverged,
 		imageKey:      l.exec.images.Key,
@@ -387,6 +388,7 @@ func (l *loop) receive(m message) {
 	case imagesCompared:
 		m.comparison.result = &m.result
 	case diskPressure:
+		l.settled.clear() // see planDiskYield
 		if l.pressure = m; l.observed {
 			l.reports.nodeState(l.nodeStatus())
 		}

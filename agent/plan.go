@@ -51,6 +51,7 @@ type input struct {
 	sizes      map[string]int64         // the sizes of the volumes measured so far
 	isEmpty    map[string]bool          // has an entry for each of those volumes
 	measureAt  map[string]time.Time     // when each volume is to be measured next
+	isDiskLow  bool                     // see NodeStatus.DiskLow
 	// unnamed holds the anonymous volumes seen on containers, by slot and mount path.
 	unnamed map[slotKey]map[string]string
 	// records holds the cluster's records of this node's volumes.

@@ -20,6 +20,8 @@ const (
 	// diskUsageInterval is how often the file system's counters are read between polls. It is shorter than the time
 	// for which requests must fail before an alarm is sent, so that the alarm can name a full disk.
 	diskUsageInterval = 10 * time.Second
+	// previewUsageInterval replaces it while a preview is open, which must be stopped before it fills the disk.
+	previewUsageInterval = time.Second
 	// The node reports a nearly full disk when the used fraction reaches diskFull, and keeps doing so until the
 	// fraction falls below diskRecovered.
 	diskFull      = 0.90
@@ -44,7 +46,7 @@ type diskWatch struct {
 // watchUsage signals w.changed whenever the file system's counters show a new state, until ctx is done.
 func (w *diskWatch) watchUsage(ctx context.Context) error {
 	var last DiskPressure
-	for wait.Sleep(ctx, diskUsageInterval) {
+	for wait.Sleep(ctx, w.usageInterval()) {
 		disk, err := w.Store.DiskUsage()
 		if now := last.next(disk); err == nil && now != last {
 			last = now
@@ -52,6 +54,18 @@ func (w *diskWatch) watchUsage(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// usageInterval returns the time until the counters are read again.
+func (w *diskWatch) usageInterval() time.Duration {
+	if view := w.Views.View(); view != nil {
+		for _, a := range view.Deployments {
+			if a.Desired.PreviewID() != "" {
+				return previewUsageInterval
+			}
+		}
+	}
+	return diskUsageInterval
 }
 
 // pollInterval returns the time until the next poll.
