@@ -67,8 +67,8 @@ The files of the other stacks are still written.`,
 	cmd.Flags().StringArrayVar(&flags.recipients, "age", nil, "encrypt secrets to this age or SSH public `key`, not to your signing key (repeatable)")
 	cmd.Flags().BoolVar(&flags.options.KeepProxy, "keep-proxy", false, "keep Traefik or another proxy, and write no routes")
 	cmd.Flags().BoolVar(&flags.options.AllowPlaintext, "allow-plaintext", false, "copy compose and config files that may hold secrets")
-	cmd.Flags().BoolVar(&flags.options.MoveFiles, "move-files", false,
-		"put mounted settings files into the repository, encrypted if they may be secret")
+	cmd.Flags().StringSliceVar(&flags.options.MoveFiles, "move-files", nil,
+		"put these mounted settings `files` into the repository, and mount them read-only")
 	cmd.Flags().StringSliceVar(&flags.options.Plain, "plain", nil, "write these `variables` in plaintext, because they are not secret")
 	cmd.Flags().StringSliceVar(&flags.options.Secret, "secret", nil, "encrypt these `variables`, even if they do not look secret")
 	cmd.Flags().StringSliceVar(&flags.options.DropMiddlewares, "drop-middleware", nil, "write the routes without these `middlewares` of the old proxy")

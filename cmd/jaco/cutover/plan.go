@@ -30,6 +30,8 @@ type Plan struct {
 	// Awaited lists the deployments that must become healthy, because their projects run now.
 	Awaited  []string
 	Projects []Project
+	// ComposeFiles lists the absolute paths of the projects' compose files, which the script disables.
+	ComposeFiles []string
 	// Stacks lists the Swarm stacks. Swarm cannot keep a stack stopped, so the script removes them.
 	Stacks []string
 	// StopOrder lists the names of the old containers in groups. A service stops before its dependencies.

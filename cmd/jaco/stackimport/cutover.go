@@ -30,6 +30,7 @@ func (f *importedFleet) cutoverPlan() cutover.Plan {
 			plan.Stacks = append(plan.Stacks, d.project)
 		} else {
 			plan.Projects = append(plan.Projects, projectsOf(d.stack)...)
+			plan.ComposeFiles = append(plan.ComposeFiles, f.composeFilesOf(d.stack)...)
 		}
 		for _, service := range d.services() {
 			plan.Targets = append(plan.Targets, publishedPorts(&service)...)
@@ -38,6 +39,7 @@ func (f *importedFleet) cutoverPlan() cutover.Plan {
 			plan.ProxyPorts = cutover.IngressPorts()
 		}
 	}
+	plan.ComposeFiles = slices.Compact(slices.Sorted(slices.Values(plan.ComposeFiles)))
 	plan.StopOrder = stopOrder(f.deployments)
 	plan.Targets = append(pages(f.addresses), plan.Targets...)
 	for _, n := range f.shared {
@@ -47,6 +49,23 @@ func (f *importedFleet) cutoverPlan() cutover.Plan {
 		}
 	}
 	return plan
+}
+
+// composeFilesOf returns the compose files that could start a stack's old containers again. It omits the files that a
+// project which stays under Compose needs.
+func (f *importedFleet) composeFilesOf(s *stack) (files []string) {
+	staying := slices.DeleteFunc(f.Host.stacks(), func(other *stack) bool {
+		return slices.ContainsFunc(f.deployments, func(d *deployment) bool { return slices.Contains(d.projects(), other.project) })
+	})
+	for _, original := range s.originals() {
+		for _, file := range original.files {
+			isSame := func(other string) bool { return sameFile(file, other) }
+			if !slices.ContainsFunc(staying, func(other *stack) bool { return slices.ContainsFunc(other.files, isSame) }) {
+				files = append(files, file)
+			}
+		}
+	}
+	return files
 }
 
 func (s *stack) isRunning() bool {

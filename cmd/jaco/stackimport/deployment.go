@@ -23,6 +23,7 @@ type deployment struct {
 	secrets     map[string][]byte   // the plaintext of the files to encrypt, by path in the folder
 	fileSecrets map[string]string   // the secret that replaces each mounted file, by its path in the folder
 	converted   map[string][]string // the files that replace each env file, by its absolute path
+	movedFiles  []string            // the absolute paths that Options.MoveFiles has selected
 	override    override
 	settings    settings
 	replaced    []string            // the services whose work the ingress takes over

@@ -35,9 +35,9 @@ type Options struct {
 	KeepProxy bool
 	// AllowPlaintext copies files even if they may hold secrets.
 	AllowPlaintext bool
-	// MoveFiles puts the mounted settings files into the repository, even if they are writable. It encrypts those
-	// that may be secret.
-	MoveFiles bool
+	// MoveFiles lists the paths of mounted settings files to put into the repository, even if they are writable. A file
+	// that may be secret is encrypted.
+	MoveFiles []string
 	// Plain and Secret name the variables that are, and are not, written in plaintext, whatever the import would guess.
 	Plain, Secret []string
 	// DropMiddlewares names the middlewares of the proxy whose loss the user accepts.
@@ -150,6 +150,9 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 			return nil, err
 		}
 		if !slices.ContainsFunc(usable, func(s *stack) bool { return len(s.problems) > 0 }) {
+			if err := f.checkMovedFiles(); err != nil {
+				return nil, err
+			}
 			return f.result(originalStacks(stacks))
 		}
 	}

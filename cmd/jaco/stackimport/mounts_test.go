@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -158,6 +159,7 @@ func TestSmallReadOnlyFilesAreCopied(t *testing.T) {
 func TestMoveFiles(t *testing.T) {
 	dir := t.TempDir()
 	result, _ := importShop(t, dir, `echo 'title = Our wiki' > theme.conf; echo 'db_password = "Xk3v9QwLp2Zr";' > settings.php; printf 'SQLite\0' > wiki.db
+chmod 750 settings.php; echo '{"order": 1}' > orders.json
 cat > compose.yaml <<END
 services:
   web:
@@ -166,21 +168,31 @@ services:
       - ./theme.conf:/theme.conf
       - ./settings.php:/settings.php # edited by the admin
       - ./wiki.db:/wiki.db
+      - ./orders.json:/orders.json
 END`, &Host{})
-	if notes := fmt.Sprint(result.Stacks, result.Todo); strings.Count(notes, "--move-files") != 2 {
-		t.Errorf("the import must offer to move two files: %s", notes)
+	var offered []string
+	for _, found := range regexp.MustCompile("`--move-files (.*?)`").FindAllStringSubmatch(fmt.Sprint(result.Stacks, result.Todo), -1) {
+		offered = append(offered, found[1])
+	}
+	if len(offered) != 3 {
+		t.Fatalf("the import offers to move %q, want three files", offered)
 	}
 
 	var encrypted string
 	encrypt := encrypter(t)
-	result = rig.Must[*Result](t)(Import(t.Context(), Options{
+	options := Options{
 		Paths: []string{dir}, Host: &Host{}, Node: "node-1", Fleet: fstest.MapFS{TrustFile: {Data: []byte("version: 1\n")}},
-		Getenv: func(string) (string, bool) { return "", false }, MoveFiles: true,
+		Getenv: func(string) (string, bool) { return "", false }, MoveFiles: []string{dir},
 		Encrypt: func(ctx context.Context, deployment, file string, plaintext []byte) ([]byte, error) {
 			encrypted = string(plaintext)
 			return encrypt(ctx, deployment, file, plaintext)
 		},
-	}))
+	}
+	if _, err := Import(t.Context(), options); err == nil || !strings.Contains(err.Error(), "not a settings file") {
+		t.Errorf("the import that names a folder: %v", err)
+	}
+	options.MoveFiles = slices.DeleteFunc(offered, func(name string) bool { return strings.HasSuffix(name, "orders.json") })
+	result = rig.Must[*Result](t)(Import(t.Context(), options))
 	folder := fstest.MapFS{}
 	for name, file := range result.Files {
 		if strings.Contains(string(file.Data), "Xk3v9QwLp2Zr") {
@@ -191,13 +203,18 @@ END`, &Host{})
 	web := rig.Must[*desired.Deployment](t)(compileShop(folder)).Service("web").Container
 	kinds := map[string]desired.MountKind{}
 	for _, m := range web.Mounts {
-		kinds[m.Target] = m.Kind
+		if kinds[m.Target] = m.Kind; m.ReadOnly != (m.Kind == desired.FilesMount) {
+			t.Errorf("only the copy must be read-only: %+v", m)
+		}
 	}
-	if want := (map[string]desired.MountKind{"/theme.conf": desired.FilesMount,
+	if want := (map[string]desired.MountKind{"/theme.conf": desired.FilesMount, "/orders.json": desired.BindMount,
 		"/wiki.db": desired.BindMount}); !maps.Equal(kinds, want) {
 		t.Errorf("the mounts are %v, want %v", kinds, want)
 	}
 	if len(web.Secrets) != 1 || web.Secrets[0].Target != "/settings.php" || !strings.Contains(encrypted, "db_password") {
-		t.Errorf("the secrets are %+v, with %q", web.Secrets, encrypted)
+		t.Fatalf("the secrets are %+v, with %q", web.Secrets, encrypted)
+	}
+	if s := web.Secrets[0]; s.Mode != 0o750 || int(s.UID) != os.Getuid() {
+		t.Errorf("the secret has the mode %o and the owner %d", s.Mode, s.UID)
 	}
 }

@@ -275,5 +275,5 @@ func (h *host) leave() {
 			h.Run(strings.ReplaceAll(line, "node-1", h.node.Name()))
 		}
 	}
-	h.Run("cd ~/old/proxy && docker compose up -d")
+	h.Run("cd ~/old/proxy && docker compose -f *.before-jaco up -d")
 }

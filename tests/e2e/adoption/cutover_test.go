@@ -50,6 +50,9 @@ func TestBrokenCutover(t *testing.T) {
 		if state := h.Run("docker inspect api-api-1 --format '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}'"); state != "exited no" {
 			t.Errorf("the old container is %q, so a restart of Docker could start a second writer", state)
 		}
+		if out, code := h.Try("cd ~/old/api && docker compose up -d"); code == 0 || !strings.Contains(out, "JACO runs this") {
+			t.Errorf("docker compose up exited with %d in the old folder:\n%s", code, out)
+		}
 		return found[1]
 	}
 
@@ -62,6 +65,9 @@ func TestBrokenCutover(t *testing.T) {
 	h.Run(failAndFind("To return"))
 	if after := h.Run(describe); after != before {
 		t.Errorf("the old container was\n%s\nand is now\n%s", before, after)
+	}
+	if folder := h.Run("cd ~/old/api && ls && cat compose.yaml"); folder != "compose.yaml\n"+strings.TrimSpace(apiFile) {
+		t.Errorf("after the undo, the old folder has:\n%s", folder)
 	}
 	if left := h.Containers(); len(left) > 0 {
 		t.Errorf("%d replicas run beside the old container", len(left))

@@ -93,7 +93,7 @@ func TestHalfMove(t *testing.T) {
 	h.checkNodeNetworkNames()
 
 	before := h.Run("docker ps -q --filter label=sh.jaco.cluster | sort")
-	h.Run("cd ~/old/shop && docker compose down --remove-orphans")
+	h.Run("cd ~/old/shop && docker compose -f *.before-jaco down --remove-orphans")
 	h.routeOnNodeNetworks()
 	if after := h.Run("docker ps -q --filter label=sh.jaco.cluster | sort"); after != before {
 		t.Errorf("docker compose down and a new route must keep the containers:\n%s\nbut now there are:\n%s", before, after)
