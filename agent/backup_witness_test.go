@@ -44,19 +44,25 @@ func TestVolumeIsNotCreatedBesideUnknownBackups(t *testing.T) {
 	})
 }
 
-func TestVolumeWithoutBackupSettingDoesNotWaitForTarget(t *testing.T) {
+func TestVolumeStartsEmptyWithoutItsTargetOnRequest(t *testing.T) {
 	withRestore(t, func(*desired.Volume) {}, func(w *world) {
 		w.store("3 orders", time.Hour, backup.Info{Verification: cluster.VerifiedReadBack})
 		w.archive.breaks("main", backup.ErrTargetUnavailable)
 		w.plan("jaco_shop_data")
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
-		w.wantWait("jaco_shop_data", "to start empty even if backups exist, give it `x-jaco-backup: none`")
+		advised := time.Now().Truncate(time.Hour)
+		advice := "to start empty even if backups exist, add `x-jaco-ignore-backups: \"" + advised.UTC().Format("2006-01-02T15:04:05")
+		ignoreUpTo := func(at time.Time) {
+			view := backedUp(nil)
+			view.Deployments["shop"].Desired.Volumes[0].IgnoreBackups = at
+			w.state.accept(view)
+			w.advance(time.Minute)
+		}
+		ignoreUpTo(advised.AddDate(0, 0, -2)) // the line of an earlier outage
+		w.wantWait("jaco_shop_data", advice)
 
-		view := backedUp(nil)
-		view.Deployments["shop"].Desired.Volumes[0].Backup = nil
-		w.state.accept(view)
-		w.advance(time.Minute)
+		ignoreUpTo(advised)
 		w.expect("a=Running")
 		w.wantContent("jaco_shop_data", "")
 	})

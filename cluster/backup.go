@@ -156,6 +156,19 @@ func (c *ReportBackup) describe(r *AuditRecord) string {
 	return fmt.Sprintf("%s was backed up to %s (%d bytes)", name, b.Target, b.Size)
 }
 
+// firstBackupDelay is the age of a new volume at its first default backup, which shows that the target works.
+const firstBackupDelay = 5 * time.Minute
+
+// FirstDefaultAt returns when the first backup with the default schedule is due, or zero if that backup has been
+// made. The backups before updates do not count, because they are not verified. See ScheduledAfter for since.
+func (b *Backup) FirstDefaultAt(plan *desired.VolumeBackup, since time.Time) time.Time {
+	hasFirst := slices.ContainsFunc(b.Listed(), func(e BackupEntry) bool { return e.Reason != BeforeUpdate })
+	if !plan.DefaultSchedule || hasFirst || since.IsZero() {
+		return time.Time{}
+	}
+	return since.Add(firstBackupDelay)
+}
+
 // slowBackupFactor is the inverse of the share of time that the backups of a volume may take with the default schedule.
 const slowBackupFactor = 10
 

@@ -32,9 +32,10 @@ func (s *service) revisionOf(spec *desired.Service) signing.Hash {
 // unreadyDependency returns a message that names the dependency for which a new replica of s must
 // wait, or "". Only the first replica of a spec and the retry of a failed start wait for their
 // required dependencies; otherwise a brief failure of a dependency would block every restart. For
-// the exceptions, see earlierRunWait, newDataWait, rerunWait and downDependency.
+// the exceptions, see earlierRunWait, newDataWait, restoreWait, rerunWait and downDependency.
 func (ds *dependencies) unreadyDependency(s *service) string {
-	if why := cmp.Or(ds.migrations.earlierRunWait(s), ds.newDataWait(s)); why != "" || len(s.spec.DependsOn) == 0 {
+	why := cmp.Or(ds.migrations.earlierRunWait(s), ds.newDataWait(s), ds.restoreWait(s))
+	if why != "" || len(s.spec.DependsOn) == 0 {
 		return why
 	}
 	if s.dependencyProof() != nil {

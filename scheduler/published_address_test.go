@@ -9,13 +9,15 @@ import (
 )
 
 func TestPublishedAddressSelectsItsNode(t *testing.T) {
-	m := newSim(t, "n1", "n2", "n3")
+	m := newRollbackSim(t, "n1", "n2", "n3")
 	change := func(name string, state cluster.NodeState, addresses cluster.HostAddresses) {
 		n := *m.nodes[name]
 		n.State = state
 		n.HostAddresses = addresses
 		m.must(&cluster.UpdateNode{Node: n, Expect: n.ModifyIndex})
-		m.run(10 * time.Minute)
+		m.run()
+		m.now = m.now.Add(time.Hour)
+		m.run()
 	}
 	wantOn := func(when, want string) {
 		t.Helper()
@@ -32,10 +34,10 @@ func TestPublishedAddressSelectsItsNode(t *testing.T) {
 	change("n1", cluster.NodeReady, "10.0.0.1")
 	change("n2", cluster.NodeReady, "10.0.0.2 192.168.1.5")
 	change("n3", cluster.NodeReady, "10.0.0.3")
-	m.push(80, svc("web", "v1", 1, func(s *desired.Service) {
+	m.commit("", svc("web", "v1", 1, func(s *desired.Service) {
 		s.Container.Ports = []desired.Port{{HostIP: "192.168.1.5", Host: 8081, Container: 80, Protocol: "tcp"}}
 	}))
-	m.run(time.Minute)
+	m.run()
 	wantOn("at first", "n2")
 	change("n2", cluster.NodeDown, "10.0.0.2 192.168.1.5")
 	wantOn("while its node is down", "")

@@ -96,7 +96,9 @@ func OpenDemands(tags []cluster.TagRequest, holds map[string]*verified.BackupHol
 			continue
 		}
 		for _, b := range hold.Pending {
-			open[cluster.DataName{Deployment: deployment, Volume: b.Volume}] = []Demand{{cause: cluster.BackupCause{Revision: hold.Revision}}}
+			if name := (cluster.DataName{Deployment: deployment, Volume: b.Volume}); !b.IsListing {
+				open[name] = []Demand{{cause: cluster.BackupCause{Revision: hold.Revision}}}
+			}
 		}
 	}
 	for _, q := range tags {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // Backup describes the backups of one volume. Each voter also backs up the cluster's own state. For
@@ -61,6 +62,12 @@ func (s *Backup) FileAdvice(deployment string) string {
 	return "a volume cannot replace a single file; extract it with `jaco bootstrap restore files " +
 		ShellQuote(deployment+s.Label()) + " --target FILE --to DIR`, and copy it to its node " +
 		"(docs/data/host-paths.md#mounted-files)"
+}
+
+// CopyAdvice describes how to restore a backup of one replica's copy, which cannot be restored in place.
+func (s *Backup) CopyAdvice(at time.Time) string {
+	line := desired.VolumeRestore{Started: at, Exact: true, Volume: s.Deployment + "/" + s.Volume}
+	return "use the line `x-jaco-restore: " + line.Setting() + "`; " + s.RestoreSteps
 }
 
 // OtherWarnings returns the warnings that State and Reason do not already report.

@@ -67,6 +67,7 @@ type HoldState struct {
 	Volumes   []cluster.Volume
 	HostPaths []cluster.HostPath
 	Results   []cluster.BackupResult
+	Backups   []cluster.Backup
 }
 
 // NewHoldState returns the HoldState of a snapshot.
@@ -81,6 +82,7 @@ func NewHoldState(s *cluster.Snapshot, now time.Time) HoldState {
 		Volumes:   s.Volumes(),
 		HostPaths: s.HostPaths(),
 		Results:   s.BackupResults(),
+		Backups:   s.Backups(),
 	}
 }
 

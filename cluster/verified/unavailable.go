@@ -164,6 +164,9 @@ func (w *Witness) isMemberCopy(c *cluster.Volume) bool {
 func (w *Witness) replaceMember(c *cluster.Volume) Remedy {
 	r := w.giveUp(c)
 	r.Purpose, r.Note = "start this replica empty", "only a clustered service copies the data from its other members; see "+ReplaceMemberGuide
+	if w.View.Cluster.HasBackupTarget() {
+		r.Note += "; `jaco status backups " + w.View.DisplayName(c.Deployment) + "` shows how to restore this copy's backups"
+	}
 	return r
 }
 

@@ -67,6 +67,7 @@ func TestStatusPatchAnswersRisks(t *testing.T) {
 	if patch != chosen {
 		t.Errorf("the patch for the running revision is\n%s\nbut for the refused revision\n%s", chosen, patch)
 	}
+	node.report("", status.AxisSynced)
 	m.SignPrinted(notes)
 	wantParts(t, m.Run("", "status plan --offline --base HEAD~2"), "!is lost", "!own copy")
 }

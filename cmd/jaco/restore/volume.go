@@ -122,15 +122,15 @@ func (r *volumeRestore) label() string { return r.deployment.DisplayName() + r.b
 // choose selects the backup. There is no default if a doubt about the newest backup names an earlier backup, because
 // the user may then want either.
 func (r *volumeRestore) choose(wanted *desired.VolumeRestore, clusterID string, now time.Time) (err error) {
-	if r.backups.CopyOf != "" {
-		return fmt.Errorf("cannot restore %s in place: %s", r.label(), r.backups.RestoreSteps)
-	}
 	if r.backups.File {
 		return fmt.Errorf("cannot restore %s: %s", r.label(), r.backups.FileAdvice(r.deployment.DisplayName()))
 	}
 	if r.choice, err = cli.ChooseBackup(r.backups, wanted, clusterID, now); err != nil {
 		return cli.WithHint(fmt.Errorf("cannot restore %s: %w", r.label(), err),
 			"To list the backups, run: jaco status backups "+r.deployment.DisplayName())
+	}
+	if r.backups.CopyOf != "" {
+		return fmt.Errorf("cannot restore %s in place: %s", r.label(), r.backups.CopyAdvice(r.choice.At))
 	}
 	doubt := r.choice.Alternative()
 	if isDefault := wanted.At.IsZero() && clusterID == ""; !isDefault || doubt == nil {

@@ -161,6 +161,11 @@ func printRestoreCommand(out io.Writer, c *status.Cluster, b *status.Backup) {
 		fmt.Fprintf(out, "\nTo restore %s: %s\n", label, terminal.Sanitize(b.FileAdvice(c.DisplayName(b.Deployment))))
 		return
 	}
+	if b.CopyOf != "" {
+		advice := terminal.Sanitize(b.CopyAdvice(b.Entries[0].At))
+		fmt.Fprintf(out, "\nTo restore %s, with the time of any backup, %s\n", label, advice)
+		return
+	}
 	if len(b.Kept) >= cluster.MaxKeptBackups {
 		fmt.Fprintf(out, "\nOnly some older backups of %s are listed. A time without seconds selects the newest stored "+
 			"backup up to that minute.\n", label)

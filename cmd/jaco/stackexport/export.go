@@ -57,6 +57,7 @@ type project struct {
 	base     *revision // supplies the routes, and the services without replicas
 	services []*service
 	data     []*dataset
+	backups  []status.Backup
 	files    []File
 	owners   []fileOwner
 	notes    []string

@@ -1,6 +1,7 @@
 package stackexport
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -193,12 +194,8 @@ func describeServices(p *project) (notes []string) {
 			notes = append(notes, "job "+s.Name+" runs only with: "+run)
 		}
 	}
-	for _, v := range p.base.BackedUp() {
-		name := v.Name
-		if v.HostPath != nil {
-			name = v.HostPath.Path
-		}
-		notes = append(notes, name+" is no longer backed up")
+	for _, b := range p.backups {
+		notes = append(notes, cmp.Or(b.HostPath, b.Volume)+" is no longer backed up")
 	}
 	return notes
 }

@@ -98,6 +98,7 @@ func selectServices(in *Input, d *status.Deployment) (*project, error) {
 		return nil, err
 	}
 	p := &project{name: d.Name, base: bases[0]}
+	p.backups = slices.DeleteFunc(slices.Clone(in.Status.Backups), func(b status.Backup) bool { return b.Deployment != d.Name })
 	for i := range d.Services {
 		s, from := &d.Services[i], p.base
 		inBase := from.Service(s.Name)

@@ -116,3 +116,62 @@ func TestReleaseDestroysData(t *testing.T) {
 func updateBackups(s *status.Backup) []status.BackupEntry {
 	return slices.DeleteFunc(slices.Clone(s.Entries), func(e status.BackupEntry) bool { return e.Reason != cluster.BeforeUpdate })
 }
+
+// workerCompose takes the worker's command.
+const workerCompose = `x-service: &service {image: "rows:1", pull_policy: never, stop_grace_period: 1s}
+services:
+  web:
+    <<: *service
+    command: [-c, 'echo start >> /files/rows; exec sleep 99999']
+    volumes: ["files:/files"]
+    deploy: {update_config: {monitor: 1s}}
+  worker:
+    <<: *service
+    command: [-c, %q]
+    depends_on: [web]
+    deploy: {update_config: {monitor: 1s}}
+volumes:
+  files: {}
+`
+
+// TestRestoreWithBrokenTarget undoes a release and restores its volume in one commit, while the target is unavailable.
+func TestRestoreWithBrokenTarget(t *testing.T) {
+	stage.Full(t)
+	image := rig.Image{
+		Ref: "rows:1", Binary: "/bin/dash",
+		Copies: rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), "/bin/sleep")),
+	}
+	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Images: []rig.Image{image}})
+	dir := t.TempDir()
+	allowPaths(t, c, dir, dir+"/srv")
+	commit := c.Deploy(map[string]string{stage.Path("shop"): fmt.Sprintf(workerCompose, "exec sleep 22222")})
+	c.Settle(settleTime)
+	rig.Must[string](t)(c.Repo.Tag(t.Context(), "backup/shop/1", commit, rig.CommitOptions{Message: "Back up", Key: c.Alice}))
+	c.Check(c.Repo.Push(t.Context(), "refs/tags/backup/shop/1"))
+	c.Eventually(settleTime, "the backup", func(st *status.Status) (bool, string) {
+		saved := stage.DataBackups(st)
+		return len(saved) == 1 && saved[0].ProvedAt != nil, fmt.Sprintf("%+v", saved)
+	})
+	_, before := c.RunningContainer("shop", "web")
+
+	nas := filepath.Join(dir, "nas")
+	c.Check(os.Rename(nas, nas+".unmounted"))
+	c.Any().Jaco("bootstrap", "restore", "volume", "shop/files", c.Repo.Dir)
+	compose := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(c.Repo.Dir, stage.Path("shop")))))
+	c.Commit(map[string]string{stage.Path("shop"): strings.Replace(compose, "22222", "11111", 1)})
+	c.Push()
+	c.Eventually(settleTime, "the restore to wait", func(st *status.Status) (bool, string) {
+		return strings.Contains(stage.Deployment(st, "shop").Reason, "the present data stays in use"), stage.Summary(st)
+	})
+	if _, now := c.RunningContainer("shop", "web"); now != before {
+		t.Error("the service was stopped for a restore that cannot begin")
+	}
+
+	c.Check(os.Rename(nas+".unmounted", nas))
+	c.Eventually(2*settleTime, "the restore", func(st *status.Status) (bool, string) {
+		return stage.Deployment(st, "shop").Sync == status.AxisSynced, stage.Summary(st)
+	})
+	if _, now := c.RunningContainer("shop", "web"); now == before {
+		t.Error("the volume was not restored")
+	}
+}

@@ -1,0 +1,50 @@
+package verified
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// pendingListing reports whether revision a must wait until a voter has read the backups of v. A restore stops the
+// service, so it begins only if the target is available.
+func (s *HoldState) pendingListing(a *Accepted, hold *BackupHold, v *desired.Volume) (PendingBackup, bool) {
+	if !v.Restores() || !hold.CanRestart() || a.skipsDefaultBackup() {
+		return PendingBackup{}, false
+	}
+	engine := v.EngineName(a.Name)
+	isRestored := slices.ContainsFunc(s.Volumes, func(c cluster.Volume) bool { return c.DockerName == engine && c.HasData })
+	stopsService := slices.ContainsFunc(hold.Changed, func(spec *desired.Service) bool {
+		return hold.Running.Desired.Service(spec.Name) != nil && slices.ContainsFunc(spec.Container.Mounts, v.IsMountedBy)
+	})
+	if isRestored || !stopsService {
+		return PendingBackup{}, false
+	}
+	var listing cluster.BackupListing
+	for i := range s.Backups {
+		if record := &s.Backups[i]; record.Deployment == a.Name && record.Volume == v.Name {
+			listing = record.Listing
+		}
+	}
+	isRead := !listing.At.IsZero() && listing.Claim >= a.Claim
+	return PendingBackup{Volume: v.Name, Problem: listing.Problem, IsListing: true}, !isRead
+}
+
+// AwaitsListing reports whether the hold, which may be nil, waits until the backups of a volume have been read.
+func (h *BackupHold) AwaitsListing(volume string) bool {
+	return h != nil && slices.ContainsFunc(h.Pending, func(b PendingBackup) bool { return b.IsListing && b.Volume == volume })
+}
+
+// isSourceOfLatest reports whether revision a restores the newest backup of v into a volume that has no data yet. A
+// backup before the update would then become that backup, although the user wants the data from before.
+func (s *HoldState) isSourceOfLatest(a *Accepted, v *desired.Volume) bool {
+	return slices.ContainsFunc(a.Desired.Volumes, func(into desired.Volume) bool {
+		if !into.Restores() || !into.Restore.At.IsZero() {
+			return false
+		}
+		isRestored := func(c cluster.Volume) bool { return c.DockerName == into.EngineName(a.Name) && c.HasData }
+		source := cluster.DataName{Deployment: a.Name, Volume: v.Name}
+		return RestoreSource(a.Name, &into) == source && !slices.ContainsFunc(s.Volumes, isRestored)
+	})
+}
