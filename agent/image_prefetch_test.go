@@ -84,7 +84,26 @@ func TestPrefetchForMove(t *testing.T) {
 	})
 }
 
-// TestUnknownImage checks that after a few "not found" responses, an image is reported as unknown
+// TestLateImage starts an update's replica beside the old replica, half a minute before the registry has its image.
+func TestLateImage(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.state.assign(assigned("a")...)
+		w.advance(time.Minute)
+		w.engine.set("the registry lacks it", func() { w.engine.faults["pull"] = slices.Repeat([]error{engine.ErrNotFound}, 100) })
+		w.state.accept(accepted(rev2, shop("2", 3), w.state.view.Deployments["shop"]))
+		next := assigned("a", "b")[1]
+		next.SpecHash = "hash-2"
+		next.Revision = rev2
+		w.state.assign(next)
+		w.advance(30 * time.Second)
+		w.expect("a=Running b=Preparing")
+		w.engine.set("the registry has it", func() { w.engine.faults["pull"] = nil })
+		w.advance(20 * time.Second)
+		w.expect("a=Running b=Running")
+	})
+}
+
+// TestUnknownImage checks that after two minutes of "not found" responses, an image is reported as unknown
 // and its replica fails. An unreachable registry is retried forever.
 func TestUnknownImage(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -105,7 +124,7 @@ func TestUnknownImage(t *testing.T) {
 				w.advance(time.Second)
 				w.engine.set("the registry: "+name, func() { w.engine.faults["pull"] = slices.Repeat([]error{test.answer}, 100) })
 				w.state.accept(accepted(rev2, shop("2", 3), w.state.view.Deployments["shop"]))
-				w.advance(time.Minute)
+				w.advance(3 * time.Minute)
 				first := slices.IndexFunc(said, func(b liveness.PrefetchStatus) bool { return b.Missing["web:2"] != "" })
 				if first < 0 || said[first].Unknown != nil || !slices.Equal(said[len(said)-1].Unknown, test.unknown) {
 					t.Errorf("unexpected prefetch reports: %+v", said)

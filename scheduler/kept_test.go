@@ -322,12 +322,14 @@ func TestLaterFailureReturnsToKeptSpec(t *testing.T) {
 		web    fate
 		engine string
 		change func(*desired.Service)
+		runs   string
 	}{
-		"after a held revision":              {exitsAfterStart, "restored", func(*desired.Service) {}},
-		"after an unconverged revision":      {hangs, "restored", func(*desired.Service) {}},
-		"on the old volume":                  {exitsAfterStart, "", func(*desired.Service) {}},
-		"paused after a held revision":       {exitsAfterStart, "restored", pauses},
-		"paused after an unconverged commit": {hangs, "restored", pauses},
+		"after a held revision":         {exitsAfterStart, "restored", func(*desired.Service) {}, "v1-web"},
+		"after an unconverged revision": {hangs, "restored", func(*desired.Service) {}, "v1-web"},
+		"on the old volume":             {exitsAfterStart, "", func(*desired.Service) {}, "v1-web"},
+		"paused after a held revision":  {exitsAfterStart, "restored", pauses, "v1-web"},
+		// The restore has stopped v1-web, and the paused db keeps web from being updated again.
+		"paused after an unconverged commit": {hangs, "restored", pauses, "v2-web"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newShop(t)
@@ -337,7 +339,7 @@ func TestLaterFailureReturnsToKeptSpec(t *testing.T) {
 			m.fate["v3-db"], m.fate["v3-db@restored"] = turnsUnhealthy, turnsUnhealthy
 			m.commit(tt.engine, dbService("v3", tt.change), frontend("v1"))
 			m.run()
-			m.wantRunning("v1-db@restored:1 v1-web:1")
+			m.wantRunning("v1-db@restored:1 " + tt.runs + ":1")
 			m.wantStarts("v1-db", 1)
 			if r := m.inPhase("v1-db@restored", cluster.Healthy); r.Revision != restore {
 				t.Errorf("db has revision %s, want %s", r.Revision.Short(), restore.Short())

@@ -20,10 +20,10 @@ func TestFaultyReleaseNeverSeesRestoredData(t *testing.T) {
 				release("", version)
 				m.run()
 			}
-			docs := m.inPhase("v1-docs", cluster.Running)
+			docs := m.inPhase("v1-docs", cluster.Healthy)
 			release("restored", "v1")
 			if m.plan(); crashesWithoutDatabase {
-				m.report(m.inPhase("v2-worker", cluster.Running), cluster.Failed, "", 1)
+				m.report(m.inPhase("v2-worker", cluster.Healthy), cluster.Failed, "", 1)
 			}
 			for range 50 {
 				m.step()
@@ -37,7 +37,7 @@ func TestFaultyReleaseNeverSeesRestoredData(t *testing.T) {
 			}
 			m.run()
 			m.wantRunning("v1-db@restored:1 v1-docs:1 v1-worker:2")
-			if m.inPhase("v1-docs", cluster.Running).ID != docs.ID {
+			if m.inPhase("v1-docs", cluster.Healthy).ID != docs.ID {
 				t.Error("the unchanged service was restarted")
 			}
 		})

@@ -18,7 +18,7 @@ func (s *HoldState) pendingListing(a *Accepted, hold *BackupHold, v *desired.Vol
 	stopsService := slices.ContainsFunc(hold.Changed, func(spec *desired.Service) bool {
 		return hold.Running.Desired.Service(spec.Name) != nil && slices.ContainsFunc(spec.Container.Mounts, v.IsMountedBy)
 	})
-	if isRestored || !stopsService {
+	if isRestored || !stopsService || s.isUnavailable(hold.Running, v.Name) {
 		return PendingBackup{}, false
 	}
 	var listing cluster.BackupListing
@@ -29,6 +29,17 @@ func (s *HoldState) pendingListing(a *Accepted, hold *BackupHold, v *desired.Vol
 	}
 	isRead := !listing.At.IsZero() && listing.Claim >= a.Claim
 	return PendingBackup{Volume: v.Name, Problem: listing.Problem, IsListing: true}, !isRead
+}
+
+// isUnavailable reports whether a volume of the running revision is lost, or on a node that is down. Its service is
+// then stopped anyway.
+func (s *HoldState) isUnavailable(running *Accepted, volume string) bool {
+	v := running.Desired.Volume(volume)
+	if v == nil || v.HostPath != nil {
+		return false
+	}
+	live := cluster.LiveCopy(s.Volumes, v.EngineName(running.Name))
+	return live == nil || s.isLost(live.DockerName) || s.isDown(live.Node)
 }
 
 // AwaitsListing reports whether the hold, which may be nil, waits until the backups of a volume have been read.
