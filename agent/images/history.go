@@ -143,7 +143,7 @@ func (h *history) isEstablished(deployment string, s *desired.Service) bool {
 
 // isUpdate reports whether a start is part of an update, during which an earlier revision keeps running.
 func (h *history) isUpdate(s Start) bool {
-	isEarlier := func(r cluster.Replica) bool { return r.Revision != s.Revision && r.Serving(nil) && !r.Stop }
+	isEarlier := func(r cluster.Replica) bool { return r.Revision != s.Revision && r.Phase.Live() && !r.Stop }
 	return !h.isEstablished(s.Deployment, s.Service) && slices.ContainsFunc(h.ReadState().ReplicasOf(s.Deployment), isEarlier)
 }
 
