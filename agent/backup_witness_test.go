@@ -52,7 +52,8 @@ func TestVolumeStartsEmptyWithoutItsTargetOnRequest(t *testing.T) {
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
 		advised := time.Now().Truncate(time.Hour)
-		advice := "to start empty even if backups exist, add `x-jaco-ignore-backups: \"" + advised.UTC().Format("2006-01-02T15:04:05")
+		advice := "to start empty even if backups exist, add `x-jaco-ignore-backups: \"" +
+			advised.UTC().Format("2006-01-02T15:04:05")
 		ignoreUpTo := func(at time.Time) {
 			view := backedUp(nil)
 			view.Deployments["shop"].Desired.Volumes[0].IgnoreBackups = at

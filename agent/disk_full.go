@@ -21,7 +21,8 @@ func (m *memory) stopOutcome(r cluster.Replica, c *engine.Container, stopped out
 }
 
 // previewDiskReason explains why a preview's replica does not run.
-const previewDiskReason = "previews do not run on a node whose disk is nearly full, so that production keeps the remaining space"
+const previewDiskReason = "previews do not run on a node whose disk is nearly full, " +
+	"so that production keeps the remaining space"
 
 // yieldsDisk reports whether a replica of a preview must not start or keep running. The container may be nil.
 func (d *differ) yieldsDisk(r cluster.Replica, c *engine.Container) bool {

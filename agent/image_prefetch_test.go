@@ -89,7 +89,9 @@ func TestLateImage(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
-		w.engine.set("the registry lacks it", func() { w.engine.faults["pull"] = slices.Repeat([]error{engine.ErrNotFound}, 100) })
+		w.engine.set("the registry lacks it", func() {
+			w.engine.faults["pull"] = slices.Repeat([]error{engine.ErrNotFound}, 100)
+		})
 		w.state.accept(accepted(rev2, shop("2", 3), w.state.view.Deployments["shop"]))
 		next := assigned("a", "b")[1]
 		next.SpecHash = "hash-2"

@@ -425,7 +425,8 @@ func volumeFields() []field {
 		{path: v + ".x-jaco-prune", verdict: honoured, note: "`true`: the volume may be removed once no revision declares it"},
 		{path: v + ".x-jaco-from", verdict: honoured, note: "`OLD/data`: takes over the volume `data` of the deployment OLD; " +
 			"`/srv/db`: [copies that host path](../data/host-paths.md#replace-a-host-path-with-a-volume); `none`: starts empty"},
-		{path: v + ".x-jaco-shared", verdict: honoured, note: "`true`: the replicas of a service share it on one node; `false`: each has its own copy"},
+		{path: v + ".x-jaco-shared", verdict: honoured,
+			note: "`true`: the replicas of a service share it on one node; `false`: each has its own copy"},
 		{path: v + ".x-jaco-home", verdict: honoured, note: "the node whose copy is used when several nodes have the volume"},
 		{path: v + ".x-jaco-node", verdict: honoured, note: "moves the data to this node; see [Volumes](../data/volumes.md#move-a-volume)"},
 		{path: v + ".name", verdict: honoured, note: "needs `allow: volume:NAME`"},

@@ -210,8 +210,7 @@ func Conflicts(active, next map[string]*Deployment, terms Terms) map[string]Prob
 	c := newConflictResolver(active, next, terms)
 	c.checkTakeOverNames(active, next)
 	for name, d := range next {
-		problems := slices.Concat(
-			hiddenDataProblems(active[name], d), unsafeRestores(active[name], d), riskProblems(d, active, &terms))
+		problems := slices.Concat(hiddenDataProblems(active[name], d), unsafeRestores(active[name], d), c.riskProblems(d))
 		if len(problems) > 0 {
 			c.refused[name] = problems
 		}

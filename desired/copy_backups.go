@@ -47,7 +47,7 @@ func (v Volume) onNode(deployment, node string) Volume {
 }
 
 // hasCopyPerNode reports whether the replicas of a service have separate data in a volume or host path.
-func (d *Deployment) hasCopyPerNode(v *Volume) bool {
+func (v *Volume) hasCopyPerNode(d *Deployment) bool {
 	switch {
 	case v.Unnamed != nil:
 		return d.Service(v.Unnamed.Service).hasSeveralReplicas()
@@ -62,11 +62,14 @@ func (d *Deployment) hasCopyPerNode(v *Volume) bool {
 	})
 }
 
-// separateCopyBackups moves the x-jaco-backup of data that has a copy per node to CopySettings.
-func (d *Deployment) separateCopyBackups() {
+// CopySettings lists volumes and host paths with x-jaco-backup of which each replica has its own copy.
+type CopySettings []Volume
+
+// takeFrom moves those settings from a deployment's volumes and services to c.
+func (c *CopySettings) takeFrom(d *Deployment) {
 	for _, v := range d.BackedUp() {
-		if d.hasCopyPerNode(v) {
-			d.CopySettings = append(d.CopySettings, *v)
+		if v.hasCopyPerNode(d) {
+			*c = append(*c, *v)
 			v.Backup = nil
 		}
 	}
@@ -76,17 +79,14 @@ func (d *Deployment) separateCopyBackups() {
 	}
 }
 
-// hasCopySetting reports whether CopySettings has the volume or host path with the given name.
-func (d *Deployment) hasCopySetting(name string) bool {
-	return slices.ContainsFunc(d.CopySettings, func(v Volume) bool { return v.Name == name })
+func (c *CopySettings) has(name string) bool {
+	return slices.ContainsFunc(*c, func(v Volume) bool { return v.Name == name })
 }
 
-// HasCopiesPerNode reports whether a deployment may have data of which each replica has its own copy.
-func (d *Deployment) HasCopiesPerNode() bool {
+// MayHaveCopyPerNode reports whether each replica of a service may have its own copy of a volume or host path.
+func (s *Service) MayHaveCopyPerNode() bool {
 	mayHoldData := func(m Mount) bool { return m.Volume != "" || m.Kind == BindMount && !m.ReadOnly }
-	return slices.ContainsFunc(d.Services, func(s Service) bool {
-		return s.hasSeveralReplicas() && slices.ContainsFunc(s.Container.Mounts, mayHoldData)
-	})
+	return s.hasSeveralReplicas() && slices.ContainsFunc(s.Container.Mounts, mayHoldData)
 }
 
 // addCopies adds a backup for each node that has a copy of v.

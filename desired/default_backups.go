@@ -44,7 +44,7 @@ func (d *Deployment) chooseMethod(v *Volume) (runsCommands bool) {
 	plan := v.Backup
 	kind, service := d.DatabaseIn(v)
 	if !plan.HasMethod {
-		if d.hasCopyPerNode(v) { // a member of a database cluster cannot load a dump without the other members
+		if v.hasCopyPerNode(d) { // a member of a database cluster cannot load a dump without the other members
 			kind = ""
 		}
 		plan.Database = kind
@@ -73,7 +73,7 @@ type BackupContext struct {
 type FoundData struct {
 	Unnamed []UnnamedVolume
 	// VolumeNodes lists the nodes that have a copy, by Docker volume. ServiceNodes lists the nodes on which a
-	// service may have written to host paths. Both are needed only if Deployment.HasCopiesPerNode.
+	// service may have written to host paths. Both are needed only with Service.MayHaveCopyPerNode.
 	VolumeNodes  map[string][]string
 	ServiceNodes map[string][]string
 }
@@ -100,7 +100,8 @@ func (d *Deployment) WithDefaultBackups(in BackupContext) *Deployment {
 	}
 	getsDefaults := in.Cluster.HasBackupTarget() && d.IsProduction()
 	mayChange := getsDefaults || len(d.CopySettings) > 0
-	if !mayChange && !d.hasAddedBackups() {
+	hadAdded := slices.ContainsFunc(d.BackedUp(), isAddedBackup)
+	if !mayChange && !hadAdded {
 		return d
 	}
 	defaults := newBackupDefaults(in, d)
@@ -112,18 +113,14 @@ func (d *Deployment) WithDefaultBackups(in BackupContext) *Deployment {
 		defaults.addToPaths()
 		defaults.addToUnnamed()
 	}
-	if !d.hasAddedBackups() && !defaults.d.hasAddedBackups() {
+	if !hadAdded && !slices.ContainsFunc(defaults.d.BackedUp(), isAddedBackup) {
 		return d
 	}
 	return defaults.d
 }
 
-// hasAddedBackups reports whether WithDefaultBackups has added a backup.
-func (d *Deployment) hasAddedBackups() bool {
-	return len(d.FoundBackups) > 0 || slices.ContainsFunc(d.BackedUp(), hasImplicitBackup)
-}
-
-func hasImplicitBackup(v *Volume) bool { return v.Backup != nil && v.Backup.IsImplicit }
+// isAddedBackup reports whether WithDefaultBackups has added the backup of v.
+func isAddedBackup(v *Volume) bool { return v.Copy != nil || v.Backup != nil && v.Backup.IsImplicit }
 
 // HasBackupSetting reports whether the compose file has x-jaco-backup for the volume.
 func (v *Volume) HasBackupSetting() bool {
@@ -143,7 +140,7 @@ func newBackupDefaults(in BackupContext, d *Deployment) backupDefaults {
 	out.Services = slices.Clone(d.Services)
 	out.FoundBackups = nil
 	for i := range out.Volumes {
-		if v := &out.Volumes[i]; hasImplicitBackup(v) {
+		if v := &out.Volumes[i]; isAddedBackup(v) {
 			v.Backup = nil
 		}
 	}
@@ -157,10 +154,10 @@ func newBackupDefaults(in BackupContext, d *Deployment) backupDefaults {
 func (b backupDefaults) addToVolumes() {
 	for i := range b.d.Volumes {
 		v := &b.d.Volumes[i]
-		hasSetting := v.HasBackupSetting() || b.d.hasCopySetting(v.Name)
+		hasSetting := v.HasBackupSetting() || b.d.CopySettings.has(v.Name)
 		switch {
 		case hasSetting, slices.Contains(b.SavedElsewhere, v.EngineName(b.d.Name)), !b.isReadable(v):
-		case b.d.hasCopyPerNode(v):
+		case v.hasCopyPerNode(b.d):
 			each := *v
 			b.set(&each)
 			b.addCopies(&each)
@@ -189,14 +186,14 @@ func (b backupDefaults) addToPathsOf(s *Service, added map[string]bool) {
 			continue
 		}
 		name := HostPathName(m.Source)
-		hasSetting := b.d.Volume(name) != nil || b.d.hasCopySetting(name) || b.d.DeclinesBackup(m)
+		hasSetting := b.d.Volume(name) != nil || b.d.CopySettings.has(name) || b.d.DeclinesBackup(m)
 		if hasSetting || added[name] || !b.holdsData(m.Source) {
 			continue
 		}
 		added[name] = true
 		v := Volume{Name: name, HostPath: &BackedUpPath{Path: m.Source, Service: s.Name, Target: m.Target}}
 		b.set(&v)
-		if b.d.hasCopyPerNode(&v) {
+		if v.hasCopyPerNode(b.d) {
 			b.addCopies(&v)
 		} else {
 			s.PathBackups = append(s.PathBackups, v)

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,8 +62,14 @@ func (r *Risk) message() string {
 	return sanitize(strings.Join(parts, "; "))
 }
 
-// riskf records a risk at a field of the compose file, and adds its warning.
-func (b *builder) riskf(steps []string, risk Risk, format string, args ...any) {
+// riskFinder records the risks of the deployment that a builder has built.
+type riskFinder struct {
+	*builder
+	d *Deployment
+}
+
+// addf records a risk at a field of the compose file, and adds its warning.
+func (b riskFinder) addf(steps []string, risk Risk, format string, args ...any) {
 	risk.Problem.Message = sanitize(fmt.Sprintf(format, args...))
 	b.warnf(steps, "%s", risk.message())
 	note := &(*b.rep.notes)[len(*b.rep.notes)-1]
@@ -70,31 +77,31 @@ func (b *builder) riskf(steps []string, risk Risk, format string, args ...any) {
 	risk.Problem.File = note.File
 	risk.Problem.Line = note.Line
 	risk.Problem.Field = note.Field
-	b.risks = append(b.risks, risk)
+	b.d.Risks = append(b.d.Risks, risk)
 }
 
-// AddedRisks returns the risks of d that none of the other revisions has. Those revisions may be nil.
-func (d *Deployment) AddedRisks(others ...*Deployment) []Risk {
+// Risks lists the risks of one revision.
+type Risks []Risk
+
+// AddedTo returns the risks that none of the other revisions has. Those revisions may be nil.
+func (rs Risks) AddedTo(others ...*Deployment) Risks {
 	known := map[string]bool{}
 	for _, other := range others {
 		for i := 0; other != nil && i < len(other.Risks); i++ {
 			known[other.Risks[i].Key] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(d.Risks), func(r Risk) bool { return known[r.Key] })
+	return slices.DeleteFunc(slices.Clone(rs), func(r Risk) bool { return known[r.Key] })
 }
 
 // riskProblems refuses a new revision, which may be nil, for the risks that it adds. A renamed deployment is compared
 // with its former self, and a new environment with the folder's first environment.
-func riskProblems(d *Deployment, active map[string]*Deployment, terms *Terms) (problems Problems) {
-	if d == nil || !terms.RefusesRisks {
+func (c *conflictResolver) riskProblems(d *Deployment) (problems Problems) {
+	if d == nil || !c.terms.RefusesRisks {
 		return nil
 	}
-	was := active[d.Name]
-	if was == nil {
-		was = active[d.Folder]
-	}
-	added := d.AddedRisks(was, terms.Gone[terms.Renamed[d.Name]])
+	was := cmp.Or(c.running[d.Name], c.running[d.Folder])
+	added := d.Risks.AddedTo(was, c.terms.Gone[c.terms.Renamed[d.Name]])
 	for _, r := range added[:min(len(added), maxProblems)] {
 		problem := r.Problem
 		problem.Message = "refused: " + r.message()

@@ -10,23 +10,23 @@ import (
 const sharedKey = "x-jaco-shared"
 
 // findDataRisks records the risks of data loss. A preview has none, because its data is temporary.
-func findDataRisks(b *builder, d *Deployment) {
+func (b riskFinder) findDataRisks() {
 	if b.preview != nil {
 		return
 	}
-	for i := range d.Services {
-		s := &d.Services[i]
+	for i := range b.d.Services {
+		s := &b.d.Services[i]
 		for j := range s.Container.Mounts {
-			checkRepositoryMount(b, s, &s.Container.Mounts[j])
+			b.checkRepositoryMount(s, &s.Container.Mounts[j])
 		}
-		for j := range d.Volumes {
-			checkSeparateCopies(b, d, s, &d.Volumes[j])
+		for j := range b.d.Volumes {
+			b.checkSeparateCopies(s, &b.d.Volumes[j])
 		}
 	}
 }
 
 // checkRepositoryMount finds a writable mount of repository files that may receive data.
-func checkRepositoryMount(b *builder, s *Service, m *Mount) {
+func (b riskFinder) checkRepositoryMount(s *Service, m *Mount) {
 	isWritable := len(m.Files) > 0 && !m.ReadOnly
 	if !isWritable || slices.Contains(s.LeaveData, m.Target) {
 		return
@@ -38,7 +38,7 @@ func checkRepositoryMount(b *builder, s *Service, m *Mount) {
 		b.notef(place, lost, source)
 		return
 	}
-	b.riskf(place, Risk{
+	b.addf(place, Risk{
 		Key: "writable " + s.Name + " " + m.Target,
 		Choices: []RiskChoice{
 			{Purpose: "forbid writes", Step: "add `:ro`", Edit: MountReadOnly{s.Name, m.Target}, IsDefault: true},
@@ -63,7 +63,7 @@ func mayBeDataFile(name, content string) bool {
 
 // checkSeparateCopies finds a volume of which each replica of a service would write to its own copy. A global service,
 // or a host name for each slot, shows that this is intended.
-func checkSeparateCopies(b *builder, d *Deployment, s *Service, v *Volume) {
+func (b riskFinder) checkSeparateCopies(s *Service, v *Volume) {
 	hasReplicas := s.Mode != Global && s.Replicas > 1 && !strings.Contains(s.Container.Hostname, ".Task.Slot")
 	if !hasReplicas || !v.IsWrittenBy(s) {
 		return
@@ -76,13 +76,13 @@ func checkSeparateCopies(b *builder, d *Deployment, s *Service, v *Volume) {
 		Purpose: "give each member of a cluster its own data", Step: "set `" + sharedKey + ": false` on the volume",
 		Edit: ShareVolume{v.Name, false},
 	}}
-	if _, server := d.DatabaseIn(v); server != s.Name { // two servers would corrupt the files
+	if _, server := b.d.DatabaseIn(v); server != s.Name { // two servers would corrupt the files
 		choices = slices.Insert(choices, 0, RiskChoice{
 			Purpose: "share one copy on one node, as Compose does", Step: "set `" + sharedKey + ": true` on the volume",
 			Edit: ShareVolume{v.Name, true}, IsDefault: true,
 		})
 	}
-	b.riskf([]string{"services", s.Name, "volumes"}, Risk{
+	b.addf([]string{"services", s.Name, "volumes"}, Risk{
 		Key:     "separate " + s.Name + " " + v.Name,
 		Choices: append(choices, RiskChoice{Purpose: "keep a single copy", Step: "run one replica"}),
 	}, "each of the %d replicas gets its own copy of volume %s, and does not see the others' data", s.Replicas, v.Name)

@@ -9,8 +9,9 @@ import (
 // compileRisky compiles a service web, whose repository has a folder and some files.
 func compileRisky(t *testing.T, name, service, volume string) *Deployment {
 	t.Helper()
+	compose := "services: {web: {image: web, " + service + "}}\nvolumes: {data: {" + volume + "}}"
 	files := fstest.MapFS{
-		"compose.yaml":     {Data: []byte("services: {web: {image: web, " + service + "}}\nvolumes: {data: {" + volume + "}}")},
+		"compose.yaml":     {Data: []byte(compose)},
 		"config/app.yaml":  {Data: []byte("title: Home")},
 		"nginx.conf":       {Data: []byte("events {}")},
 		"acme.json":        {Data: []byte("{}\n")},

@@ -47,13 +47,12 @@ type Deployment struct {
 	Services []Service // sorted by name
 	Networks []Network // sorted by name; only those that a service uses
 	Volumes  []Volume  // sorted by name; only those that a service uses
-	// CopySettings holds the volumes and host paths with x-jaco-backup of which each replica has its own copy. The
-	// setting applies to each copy, so the elements of Volumes and Service.PathBackups do not have it.
-	CopySettings []Volume `json:",omitempty"`
+	// CopySettings apply to each node's copy, so the elements of Volumes and Service.PathBackups do not have them.
+	CopySettings CopySettings `json:",omitempty"`
 	// FoundBackups holds the backups of unnamed volumes, and of each node's copies; see WithDefaultBackups.
 	FoundBackups []Volume `json:",omitempty"`
 	// Risks lists the risks that the files have not answered.
-	Risks []Risk `json:"-"`
+	Risks Risks `json:"-"`
 	// Routes are the ingress routes, sorted by domain, path and port.
 	Routes []Route `json:",omitempty"`
 	// RouteSecrets are the user-supplied certificates of the routes, sorted by name.

@@ -31,7 +31,7 @@ func (b backupDefaults) addToUnnamed() {
 		}
 		v := Volume{Name: u.Name, Unnamed: &u}
 		b.set(&v)
-		if d.hasCopyPerNode(&v) {
+		if v.hasCopyPerNode(d) {
 			if u.Node == "" {
 				continue
 			}

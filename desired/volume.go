@@ -62,7 +62,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 	}
 	b.checkBackups(d)
 	b.checkPathBackups(d)
-	d.separateCopyBackups()
+	d.CopySettings.takeFrom(d)
 	return out
 }
 

@@ -16,6 +16,7 @@ type dependencies struct {
 	nodes      *nodeSet
 	services   *serviceSet
 	migrations *migrations
+	restores   restoreOrder
 	out        *builder
 	// slotFailure returns why a slot has failed in its service's rollout, or "".
 	slotFailure func(*service, *slot) string
@@ -32,9 +33,9 @@ func (s *service) revisionOf(spec *desired.Service) signing.Hash {
 // unreadyDependency returns a message that names the dependency for which a new replica of s must
 // wait, or "". Only the first replica of a spec and the retry of a failed start wait for their
 // required dependencies; otherwise a brief failure of a dependency would block every restart. For
-// the exceptions, see earlierRunWait, newDataWait, restoreWait, rerunWait and downDependency.
+// the exceptions, see earlierRunWait, newDataWait, restoreOrder, rerunWait and downDependency.
 func (ds *dependencies) unreadyDependency(s *service) string {
-	why := cmp.Or(ds.migrations.earlierRunWait(s), ds.newDataWait(s), ds.restoreWait(s))
+	why := cmp.Or(ds.migrations.earlierRunWait(s), ds.newDataWait(s), ds.restores.startWait(s))
 	if why != "" || len(s.spec.DependsOn) == 0 {
 		return why
 	}

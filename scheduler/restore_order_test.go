@@ -9,7 +9,7 @@ import (
 
 // TestFaultyReleaseNeverSeesRestoredData undoes a release and restores its database in one commit.
 func TestFaultyReleaseNeverSeesRestoredData(t *testing.T) {
-	for name, crashesWithoutDatabase := range map[string]bool{"the worker keeps running": false, "the worker crashes": true} {
+	for name, crashesWithoutDatabase := range map[string]bool{"it keeps running": false, "it crashes": true} {
 		t.Run(name, func(t *testing.T) {
 			m := newRollbackSim(t, "n1", "n2")
 			release := func(engine, version string) {

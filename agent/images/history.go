@@ -144,7 +144,8 @@ func (h *history) isEstablished(deployment string, s *desired.Service) bool {
 // isUpdate reports whether a start is part of an update, during which an earlier revision keeps running.
 func (h *history) isUpdate(s Start) bool {
 	isEarlier := func(r cluster.Replica) bool { return r.Revision != s.Revision && r.Phase.Live() && !r.Stop }
-	return !h.isEstablished(s.Deployment, s.Service) && slices.ContainsFunc(h.ReadState().ReplicasOf(s.Deployment), isEarlier)
+	return !h.isEstablished(s.Deployment, s.Service) &&
+		slices.ContainsFunc(h.ReadState().ReplicasOf(s.Deployment), isEarlier)
 }
 
 func (h *history) record(key specKey) (SpecImage, bool) {

@@ -41,7 +41,7 @@ func (v *View) WithDefaultBackups(recoveryKeys []string) *View {
 func (v *View) FindData(s *cluster.Snapshot) map[string]desired.FoundData {
 	all := map[string]desired.FoundData{}
 	for name, a := range v.Deployments {
-		if slices.ContainsFunc(slices.Collect(a.Revisions()), (*desired.Deployment).HasCopiesPerNode) {
+		if mayHaveCopyPerNode(a) {
 			all[name] = desired.FoundData{VolumeNodes: volumeNodes(s, a), ServiceNodes: serviceNodes(s, name)}
 		}
 	}
@@ -59,6 +59,18 @@ func (v *View) FindData(s *cluster.Snapshot) map[string]desired.FoundData {
 		all[record.Deployment] = found
 	}
 	return all
+}
+
+// mayHaveCopyPerNode reports whether a service of any retained revision may have separate data in each replica.
+func mayHaveCopyPerNode(a *Accepted) bool {
+	for d := range a.Revisions() {
+		for i := range d.Services {
+			if d.Services[i].MayHaveCopyPerNode() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // volumeNodes returns the nodes on which the cluster has used each volume of a deployment, by Docker name.

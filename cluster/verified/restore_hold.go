@@ -13,12 +13,10 @@ func (s *HoldState) pendingListing(a *Accepted, hold *BackupHold, v *desired.Vol
 	if !v.Restores() || !hold.CanRestart() || a.skipsDefaultBackup() {
 		return PendingBackup{}, false
 	}
-	engine := v.EngineName(a.Name)
-	isRestored := slices.ContainsFunc(s.Volumes, func(c cluster.Volume) bool { return c.DockerName == engine && c.HasData })
 	stopsService := slices.ContainsFunc(hold.Changed, func(spec *desired.Service) bool {
 		return hold.Running.Desired.Service(spec.Name) != nil && slices.ContainsFunc(spec.Container.Mounts, v.IsMountedBy)
 	})
-	if isRestored || !stopsService || s.isUnavailable(hold.Running, v.Name) {
+	if s.hasData(v.EngineName(a.Name)) || !stopsService || s.isUnavailable(hold.Running, v.Name) {
 		return PendingBackup{}, false
 	}
 	var listing cluster.BackupListing
@@ -29,6 +27,11 @@ func (s *HoldState) pendingListing(a *Accepted, hold *BackupHold, v *desired.Vol
 	}
 	isRead := !listing.At.IsZero() && listing.Claim >= a.Claim
 	return PendingBackup{Volume: v.Name, Problem: listing.Problem, IsListing: true}, !isRead
+}
+
+// hasData reports whether any copy of a Docker volume has data.
+func (s *HoldState) hasData(engine string) bool {
+	return slices.ContainsFunc(s.Volumes, func(c cluster.Volume) bool { return c.DockerName == engine && c.HasData })
 }
 
 // isUnavailable reports whether a volume of the running revision is lost, or on a node that is down. Its service is
@@ -44,7 +47,8 @@ func (s *HoldState) isUnavailable(running *Accepted, volume string) bool {
 
 // AwaitsListing reports whether the hold, which may be nil, waits until the backups of a volume have been read.
 func (h *BackupHold) AwaitsListing(volume string) bool {
-	return h != nil && slices.ContainsFunc(h.Pending, func(b PendingBackup) bool { return b.IsListing && b.Volume == volume })
+	isListing := func(b PendingBackup) bool { return b.IsListing && b.Volume == volume }
+	return h != nil && slices.ContainsFunc(h.Pending, isListing)
 }
 
 // isSourceOfLatest reports whether revision a restores the newest backup of v into a volume that has no data yet. A
@@ -54,8 +58,7 @@ func (s *HoldState) isSourceOfLatest(a *Accepted, v *desired.Volume) bool {
 		if !into.Restores() || !into.Restore.At.IsZero() {
 			return false
 		}
-		isRestored := func(c cluster.Volume) bool { return c.DockerName == into.EngineName(a.Name) && c.HasData }
 		source := cluster.DataName{Deployment: a.Name, Volume: v.Name}
-		return RestoreSource(a.Name, &into) == source && !slices.ContainsFunc(s.Volumes, isRestored)
+		return RestoreSource(a.Name, &into) == source && !s.hasData(into.EngineName(a.Name))
 	})
 }

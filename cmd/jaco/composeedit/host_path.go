@@ -52,8 +52,8 @@ func (d *document) service(s *desired.Service) *yaml.Node {
 	return d.mapping(d.mapping(d.root, section), s.Name)
 }
 
-// mounts returns a service's list of mounts, and the index of the mount at a target or -1. No other part of the document
-// shares the list or that mount.
+// mounts returns a service's list of mounts, and the index of the mount at a target or -1. No other part of the
+// document shares the list or that mount.
 func (d *document) mounts(service *yaml.Node, target string) (list *yaml.Node, at int) {
 	list = &yaml.Node{Kind: yaml.SequenceNode}
 	if old := mergedValue(service, "volumes"); old != nil && !isNull(resolve(old)) {

@@ -23,7 +23,7 @@ type RiskAnswer struct {
 	Edit        desired.RiskEdit
 }
 
-// Apply returns the edited files. It edits the last compose file, which for an environment is a file of that environment.
+// Apply returns the edited files. It edits the last compose file, which for an environment is that environment's file.
 func (a *RiskAnswer) Apply(files Files) (Files, error) {
 	folder := &Restore{Deployment: a.Deployment, Prefix: a.Prefix, Environment: a.Environment}
 	before, err := folder.compile(files)

@@ -84,7 +84,7 @@ func newRemedyMenu(tree *patchTree, clusters []patchProblems, otherWaits []dryru
 }
 
 // waitQuestions returns the remedies for the waits of one cluster, without numbers.
-func waitQuestions(tree *patchTree, p patchProblems, otherWaits []dryrun.DataWait) (questions []*remedyQuestion, err error) {
+func waitQuestions(tree *patchTree, p patchProblems, otherWaits []dryrun.DataWait) ([]*remedyQuestion, error) {
 	if len(p.waits) == 0 {
 		return nil, nil
 	}
@@ -92,6 +92,7 @@ func waitQuestions(tree *patchTree, p patchProblems, otherWaits []dryrun.DataWai
 	if err != nil {
 		return nil, err
 	}
+	var questions []*remedyQuestion
 	for _, wait := range p.waits {
 		unit, found := units[wait.Deployment]
 		if !found {

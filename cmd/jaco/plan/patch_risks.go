@@ -68,7 +68,7 @@ func (p *patchProblems) addRisksOf(draft fleet.Draft, running *desired.Deploymen
 	if err != nil {
 		return
 	}
-	added := d.AddedRisks(running)
+	added := d.Risks.AddedTo(running)
 	for _, r := range d.Risks {
 		isAdded := slices.ContainsFunc(added, func(other desired.Risk) bool { return other.Key == r.Key })
 		if isAdded || slices.Contains(p.refusedFields[draft.Name], r.Problem.Field) {

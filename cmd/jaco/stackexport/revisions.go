@@ -98,7 +98,8 @@ func selectServices(in *Input, d *status.Deployment) (*project, error) {
 		return nil, err
 	}
 	p := &project{name: d.Name, base: bases[0]}
-	p.backups = slices.DeleteFunc(slices.Clone(in.Status.Backups), func(b status.Backup) bool { return b.Deployment != d.Name })
+	isOther := func(b status.Backup) bool { return b.Deployment != d.Name }
+	p.backups = slices.DeleteFunc(slices.Clone(in.Status.Backups), isOther)
 	for i := range d.Services {
 		s, from := &d.Services[i], p.base
 		inBase := from.Service(s.Name)

@@ -55,7 +55,8 @@ func (f *importedFleet) cutoverPlan() cutover.Plan {
 // project which stays under Compose needs.
 func (f *importedFleet) composeFilesOf(s *stack) (files []string) {
 	staying := slices.DeleteFunc(f.Host.stacks(), func(other *stack) bool {
-		return slices.ContainsFunc(f.deployments, func(d *deployment) bool { return slices.Contains(d.projects(), other.project) })
+		replaces := func(d *deployment) bool { return slices.Contains(d.projects(), other.project) }
+		return slices.ContainsFunc(f.deployments, replaces)
 	})
 	for _, original := range s.originals() {
 		for _, file := range original.files {

@@ -171,7 +171,8 @@ services:
       - ./orders.json:/orders.json
 END`, &Host{})
 	var offered []string
-	for _, found := range regexp.MustCompile("`--move-files (.*?)`").FindAllStringSubmatch(fmt.Sprint(result.Stacks, result.Todo), -1) {
+	notes := fmt.Sprint(result.Stacks, result.Todo)
+	for _, found := range regexp.MustCompile("`--move-files (.*?)`").FindAllStringSubmatch(notes, -1) {
 		offered = append(offered, found[1])
 	}
 	if len(offered) != 3 {
@@ -191,7 +192,7 @@ END`, &Host{})
 	if _, err := Import(t.Context(), options); err == nil || !strings.Contains(err.Error(), "not a settings file") {
 		t.Errorf("the import that names a folder: %v", err)
 	}
-	options.MoveFiles = slices.DeleteFunc(offered, func(name string) bool { return strings.HasSuffix(name, "orders.json") })
+	options.MoveFiles = slices.DeleteFunc(offered, func(name string) bool { return strings.HasSuffix(name, ".json") })
 	result = rig.Must[*Result](t)(Import(t.Context(), options))
 	folder := fstest.MapFS{}
 	for name, file := range result.Files {

@@ -79,7 +79,9 @@ func (d *deployment) moveFile(service string, v *types.ServiceVolumeConfig) bool
 	if !f.isSecret {
 		d.out[f.name] = f.file
 		s := d.override.service(service)
-		s.Volumes = append(s.Volumes, mountOverride{Type: types.VolumeTypeBind, Source: "./" + f.name, Target: target, ReadOnly: true})
+		s.Volumes = append(s.Volumes, mountOverride{
+			Type: types.VolumeTypeBind, Source: "./" + f.name, Target: target, ReadOnly: true,
+		})
 		return true
 	}
 	if !d.removeMount(service, target) {
@@ -91,13 +93,14 @@ func (d *deployment) moveFile(service string, v *types.ServiceVolumeConfig) bool
 	s := d.override.service(service)
 	uid, gid := ownerOf(f.info)
 	s.Secrets = append(s.Secrets, secretOverride{
-		Source: name, Target: target, UID: fmt.Sprint(uid), GID: fmt.Sprint(gid), Mode: fmt.Sprintf("%#o", f.info.Mode().Perm()),
+		Source: name, Target: target,
+		UID: fmt.Sprint(uid), GID: fmt.Sprint(gid), Mode: fmt.Sprintf("%#o", f.info.Mode().Perm()),
 	})
 	return true
 }
 
-// checkMovedFiles returns an error if Options.MoveFiles names a file that cannot move. The file may belong to a stack that
-// is left out, which the import reports instead.
+// checkMovedFiles returns an error if Options.MoveFiles names a file that cannot move. The file may belong to a stack
+// that is left out, which the import reports instead.
 func (f *importedFleet) checkMovedFiles() error {
 	for _, name := range f.MoveFiles {
 		isNamed := func(source string) bool { return sameFile(name, source) }

@@ -64,8 +64,8 @@ func Addresses() ([]Address, error) {
 // usually cannot reach them.
 var containerInterfaces = []string{"docker", "br-", "veth", "jaco", bridgePrefix, "virbr", "cni", "podman", "wg", "tailscale"}
 
-// PublishableAddresses returns the addresses on which users publish ports. It omits the bridges of containers' networks,
-// which come and go. The result is nil if the kernel lets programs bind addresses that the machine does not have.
+// PublishableAddresses returns the addresses on which users publish ports. It omits the bridges of containers'
+// networks, which come and go. The result is nil if the kernel lets programs bind addresses that the machine lacks.
 func PublishableAddresses(all []Address, proc fs.FS) (addresses []netip.Addr) {
 	for _, family := range []string{"ipv4", "ipv6"} {
 		if value, _ := fs.ReadFile(proc, "sys/net/"+family+"/ip_nonlocal_bind"); string(value) == "1\n" {

@@ -20,7 +20,7 @@ const copiesCompose = `x-service: &service
   image: rows:1
   pull_policy: never
   stop_grace_period: 1s
-  command: [-c, 'for dir in /data /unnamed; do [ -s $$dir/name ] || echo $$NAME > $$dir/name; done; exec sleep 9999%[1]d']
+  command: [-c, 'for d in /data /unnamed; do [ -s $$d/name ] || echo $$NAME > $$d/name; done; exec sleep 9999%[1]d']
 services:
   members:
     <<: *service

@@ -146,7 +146,8 @@ func TestRestoreWithBrokenTarget(t *testing.T) {
 	allowPaths(t, c, dir, dir+"/srv")
 	commit := c.Deploy(map[string]string{stage.Path("shop"): fmt.Sprintf(workerCompose, "exec sleep 22222")})
 	c.Settle(settleTime)
-	rig.Must[string](t)(c.Repo.Tag(t.Context(), "backup/shop/1", commit, rig.CommitOptions{Message: "Back up", Key: c.Alice}))
+	signed := rig.CommitOptions{Message: "Back up", Key: c.Alice}
+	rig.Must[string](t)(c.Repo.Tag(t.Context(), "backup/shop/1", commit, signed))
 	c.Check(c.Repo.Push(t.Context(), "refs/tags/backup/shop/1"))
 	c.Eventually(settleTime, "the backup", func(st *status.Status) (bool, string) {
 		saved := stage.DataBackups(st)

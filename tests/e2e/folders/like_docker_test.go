@@ -100,8 +100,10 @@ func checkTemplates(t *testing.T, c *stage.Cluster) {
 
 func checkOwner(t *testing.T, c *stage.Cluster) {
 	compose := `services:
-  numeric: {image: "shell:1", user: "1000:1000", volumes: ["./data:/data", "./config:/config"], x-jaco-leave-data: /config}
-  named: {image: "shell:1", user: "app:staff", volumes: ["./named:/data", "./config:/config"], x-jaco-leave-data: /config}
+  numeric: {image: "shell:1", user: "1000:1000", volumes: ["./data:/data", "./config:/config"],
+    x-jaco-leave-data: /config}
+  named: {image: "shell:1", user: "app:staff", volumes: ["./named:/data", "./config:/config"],
+    x-jaco-leave-data: /config}
   from-image: {image: "shell:user", volumes: ["./pinned:/data", "./config:/config:Z"], x-jaco-leave-data: /config}
 volumes:
   folder-pinned: {x-jaco-node: ` + c.Any().Name() + "}\n"
