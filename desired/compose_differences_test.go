@@ -119,7 +119,7 @@ func TestWarningsAndTheirRemedies(t *testing.T) {
 			[]string{"compose.yaml", service("    volumes: [./certs:/certs:ro]\n")},
 			[]string{"compose.yaml", service("    volumes: [./certs:/certs:ro]\nvolumes: {folder-certs: {}}\n")},
 		},
-		"is lost when the container is replaced": {
+		"is lost when it is replaced": {
 			[]string{"compose.yaml", service("    volumes: [./data:/data]\n"), "data/README.md", ""}, []string{"compose.yaml", service("    volumes: [./data:/data:ro]\n")},
 		},
 		"never build it": {

@@ -168,7 +168,7 @@ func TestSeveralFiles(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%s", err, one)
 			}
-			if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Deployment{}, "Ignored", "Needs", "Size", "Project", "Settings"), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
+			if diff := cmp.Diff(want, got, sameDeployment); diff != "" {
 				t.Errorf("result differs from docker compose (-want +got):\n%s\n%s", diff, one)
 			}
 		})
@@ -286,7 +286,7 @@ configs: {c: {file: conf/c}}
 		if (err == nil) != (wantErr == nil) {
 			r.Fatalf("%v\nbut the merged file gives: %v\n%s", err, wantErr, merged)
 		}
-		if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Deployment{}, "Ignored", "Needs", "Size", "Project", "Settings"), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
+		if diff := cmp.Diff(want, got, sameDeployment); diff != "" {
 			r.Errorf("result differs from docker compose (-want +got):\n%s\n%s\nof\n%s%s", diff, merged, one, fsys["more.yaml"])
 		}
 	})
@@ -330,4 +330,10 @@ func TestComposeFilesRefused(t *testing.T) {
 			wantProblem(t, err, test.want)
 		})
 	}
+}
+
+// sameDeployment ignores the fields that depend on how the files are arranged.
+var sameDeployment = cmp.Options{
+	cmpopts.IgnoreFields(Deployment{}, "Ignored", "Needs", "Risks", "Size", "Project", "Settings"),
+	cmpopts.EquateComparable(netip.Addr{}),
 }

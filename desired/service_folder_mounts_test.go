@@ -59,7 +59,7 @@ volumes:
 	for _, n := range d.Ignored {
 		notes += n.Message + "\n"
 	}
-	for _, part := range []string{`"./settings" is copied for each replica`, `"data/db" is not in the deployment's folder`} {
+	for _, part := range []string{`"./settings" is copied from the repository`, `"data/db" is not in the deployment's folder`} {
 		if !strings.Contains(notes, part) {
 			t.Errorf("no note contains %q:\n%s", part, notes)
 		}
