@@ -52,7 +52,12 @@ func (c dataContainers) Frozen(replica string, frozen bool) {
 func (c dataContainers) Fenced(replica string) { c.agent.in.put(replicaFenced{replica}) }
 
 func (c dataContainers) CheckDestination(ctx context.Context, view *verified.View, v *cluster.Volume) error {
-	return checkDestination(ctx, c.agent.Engine, c.agent.HostPaths, view, v)
+	limited, cancel := context.WithTimeout(ctx, c.agent.cfg.CallTimeout)
+	defer cancel()
+	if err := checkDestination(limited, c.agent.Engine, c.agent.HostPaths, view, v); err != nil {
+		return err
+	}
+	return checkMovedImages(ctx, c.agent.exec.images, c.agent.State.Read(), view, v)
 }
 
 func (c dataContainers) PrepareTemporary(ctx context.Context, t *protection.TemporaryContainer) (spec engine.ContainerSpec, removeFiles func(), err error) {

@@ -41,7 +41,7 @@ func CheckRequirement(ctx context.Context, e engine.Engine, host engine.HostPath
 }
 
 // checkDestination returns an error if a service that moves with a volume could not start on the volume's new node. The
-// error names everything that is missing. Images are not checked here, because the leader waits for their prefetch.
+// error names everything that is missing. For images, see checkMovedImages.
 func checkDestination(ctx context.Context, e engine.Engine, host engine.HostPaths, view *verified.View, v *cluster.Volume) error {
 	return checkServices(ctx, e, host, view, view.MovingServices(v.DockerName, v.Node), v.Node)
 }

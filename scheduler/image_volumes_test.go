@@ -112,6 +112,7 @@ func TestRestartDoesNotUseImageWithMovedVolume(t *testing.T) {
 func TestRollbackSkipsImageCheck(t *testing.T) {
 	m, first := newPathShop(t, pathDB("v1"))
 	m.ship(pathDB("v2"))
+	m.markOld() // otherwise db would stay on its new image
 	m.reportVolumes("v1-db", "/srv/db", "/new")
 	m.requestRollback("alice", first, 1)
 	m.wantRunning("v1-db:1")

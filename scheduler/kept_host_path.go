@@ -11,6 +11,9 @@ import (
 
 // pathTrial decides whether a new image on a host path exempts a service from a rollback. The path may hold a database,
 // or only the uploads of a web service. Unlike with a volume, a healthy moment is therefore not enough.
+//
+// It applies only to old revisions; see verified.ChangesImageOnHostPath. The rule for volumes would replace the
+// containers of such a revision that is already rolled back.
 type pathTrial struct {
 	rollout cluster.Rollout // the service's recorded rollout
 	now     time.Time

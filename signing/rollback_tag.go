@@ -3,6 +3,7 @@ package signing
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"time"
 )
@@ -11,8 +12,21 @@ import (
 type RollbackOptions struct {
 	// Hold is set if only a person's signature ends the rollback.
 	Hold bool
-	// Downgrade is set if a service with an HTTP route returns to its old image, although it writes to a volume.
+	// Downgrade is set if a service with an HTTP route returns to its old image, although it has data.
 	Downgrade bool
+	// Services limits the downgrade. Only a tag for an old revision may name no service, and then has no limit.
+	Services []string
+}
+
+// Downgrades reports whether the tag allows the old image of a service to start on its present data.
+func (o RollbackOptions) Downgrades(service string) bool {
+	return o.Downgrade && (len(o.Services) == 0 || slices.Contains(o.Services, service))
+}
+
+// HasSameDowngrade reports whether two tags downgrade the same services.
+func (o RollbackOptions) HasSameDowngrade(other RollbackOptions) bool {
+	sorted := func(names []string) []string { return slices.Sorted(slices.Values(names)) }
+	return o.Downgrade == other.Downgrade && slices.Equal(sorted(o.Services), sorted(other.Services))
 }
 
 const (
@@ -20,8 +34,11 @@ const (
 	downgradePrefix = "downgrade/"
 )
 
-// TagName returns the name of a rollback tag: rollback/DEPLOYMENT/[hold/][downgrade/]NAME.
+// TagName returns the name of a rollback tag: rollback/DEPLOYMENT/[hold/][downgrade/SERVICE,…/]NAME.
 func (o RollbackOptions) TagName(deployment, name string) string {
+	if len(o.Services) > 0 {
+		name = strings.Join(o.Services, ",") + "/" + name
+	}
 	if o.Downgrade {
 		name = downgradePrefix + name
 	}
@@ -31,14 +48,19 @@ func (o RollbackOptions) TagName(deployment, name string) string {
 	return string(ActionRollback) + "/" + deployment + "/" + name
 }
 
-// RollbackOptionsOf returns the choices in the name of a tag. They are all false for other kinds of tag.
+// RollbackOptionsOf returns the choices in the name of a tag. They are all zero for other kinds of tag.
 func RollbackOptionsOf(tag string) (o RollbackOptions) {
 	parts := strings.SplitN(tag, "/", 3)
 	if len(parts) < 3 || parts[0] != string(ActionRollback) {
 		return o
 	}
 	name, hold := strings.CutPrefix(parts[2], holdPrefix)
-	return RollbackOptions{Hold: hold, Downgrade: strings.HasPrefix(name, downgradePrefix)}
+	name, downgrade := strings.CutPrefix(name, downgradePrefix)
+	o = RollbackOptions{Hold: hold, Downgrade: downgrade}
+	if services, _, isNamed := strings.Cut(name, "/"); downgrade && isNamed {
+		o.Services = strings.Split(services, ",")
+	}
+	return o
 }
 
 // SignedRollback is SignedRequest for a rollback from the content "tree" to the content "target".

@@ -2,21 +2,23 @@ package signing
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 )
 
 func TestRollbackOptionsAreInTheName(t *testing.T) {
 	for name, want := range map[string]RollbackOptions{
-		"rollback/shop/1":                {},
-		"rollback/shop/hold/1":           {Hold: true},
-		"rollback/shop/downgrade/1":      {Downgrade: true},
-		"rollback/shop/hold/downgrade/1": {Hold: true, Downgrade: true},
+		"rollback/shop/1":                           {},
+		"rollback/shop/hold/1":                      {Hold: true},
+		"rollback/shop/downgrade/1":                 {Downgrade: true},
+		"rollback/shop/hold/downgrade/1":            {Hold: true, Downgrade: true},
+		"rollback/shop/hold/downgrade/web,worker/1": {Hold: true, Downgrade: true, Services: []string{"web", "worker"}},
 	} {
-		if got := RollbackOptionsOf(name); got != want || want.TagName("shop", "1") != name {
+		if got := RollbackOptionsOf(name); !reflect.DeepEqual(got, want) || want.TagName("shop", "1") != name {
 			t.Errorf("%s has the options %+v, whose name is %s", name, got, want.TagName("shop", "1"))
 		}
 	}
-	if got := RollbackOptionsOf("retry/shop/hold/downgrade/1"); got != (RollbackOptions{}) {
+	if got := RollbackOptionsOf("retry/shop/hold/downgrade/1"); got.Hold || got.Downgrade {
 		t.Errorf("a retry has the options %+v", got)
 	}
 }
@@ -45,7 +47,7 @@ func TestApprovalsOfADowngrade(t *testing.T) {
 			t.Errorf("%q: the earlier rules must refuse only the new field", fields)
 		}
 		for name, need := range map[string]int{"rollback/shop/1": want.rollback,
-			"rollback/shop/hold/downgrade/1": want.downgrade} {
+			"rollback/shop/hold/downgrade/1": want.downgrade, "rollback/shop/downgrade/web,worker/1": want.downgrade} {
 			tag, err := DecodeRequestTag(b.tagData("alice", name, b.tip, "Roll back"))
 			if err != nil {
 				t.Fatal(err)

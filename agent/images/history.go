@@ -35,7 +35,7 @@ type SpecImage struct {
 	// StartedAt is the start time of the container that ran the image successfully. It is zero if
 	// no such container has run on this node.
 	StartedAt time.Time `json:"started_at,omitzero"`
-	// WritesVolume is true if that container had a writable volume.
+	// WritesVolume is true if that container had a writable volume or host path.
 	WritesVolume bool `json:"writes_volume,omitempty"`
 }
 
@@ -177,17 +177,20 @@ func (h *history) observe(in Observation) {
 		if c.ImageID == "" || !c.StartedAt.After(old.StartedAt) || c.ImageID == old.ID && !old.StartedAt.IsZero() {
 			continue
 		}
-		if s, _ := in.View.Spec(key.deployment, key.service, key.hash); s != nil && !hasDigest(s.Container.Image) && in.RunsSuccessfully(&c, s) {
-			h.recordContainerLocked(key, s, &c)
+		s, a := in.View.Spec(key.deployment, key.service, key.hash)
+		if s != nil && !hasDigest(s.Container.Image) && in.RunsSuccessfully(&c, s) {
+			h.recordContainerLocked(key, a, s, &c)
 		}
 	}
 }
 
-// recordContainerLocked records the image of a spec's container. If a service writes to a volume,
+// recordContainerLocked records the image of a spec's container. If a service writes to a volume or host path,
 // its other specs with the same tag get that image too, because an older image may be unable to
 // read the data.
-func (h *history) recordContainerLocked(key specKey, s *desired.Service, c *engine.Container) {
-	writes := !s.Job && slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Writable && m.Volume != "" })
+func (h *history) recordContainerLocked(key specKey, a *verified.Accepted, s *desired.Service, c *engine.Container) {
+	hasVolume := slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Writable && m.Volume != "" })
+	hasData := hasVolume || a.CountsHostPaths() && len(verified.DataMounts(a.Desired, s)) > 0
+	writes := hasData && !s.Job
 	image := SpecImage{
 		Deployment: key.deployment, Service: key.service, SpecHash: key.hash, Reference: s.Container.Image,
 		ID: c.ImageID, StartedAt: c.StartedAt, WritesVolume: writes,

@@ -59,7 +59,8 @@ func TestOnlyChangedImageRecordsAreSaved(t *testing.T) {
 	accept("map[blog:1 shop:1]", map[string]*verified.Accepted{"blog": blog, "shop": old})
 	shop := revision("shop", 2)
 	accept("map[shop:1]", map[string]*verified.Accepted{"blog": blog, "shop": shop})
-	h.recordContainerLocked(specKey{"shop", "web", "1"}, &old.Desired.Services[0], &engine.Container{}) // observed with the first view
+	// The container was observed with the first view.
+	h.recordContainerLocked(specKey{"shop", "web", "1"}, old, &old.Desired.Services[0], &engine.Container{})
 	accept("map[shop:1]", map[string]*verified.Accepted{"blog": blog, "shop": shop})
 	accept("map[blog:0]", map[string]*verified.Accepted{"shop": shop})
 }

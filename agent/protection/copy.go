@@ -238,8 +238,6 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 // checkServices checks that the services which move with a volume can start on this node. It runs before every pass, so
 // a copy is reported as ready only if they can. If a check fails before the final pass, they resume on the source node.
 func (k *copyKeeper) checkServices(ctx context.Context, v *cluster.Volume) error {
-	ctx, cancel := context.WithTimeout(ctx, k.cfg.CallTimeout)
-	defer cancel()
 	return k.Containers.CheckDestination(ctx, k.Views.View().InForce(k.State.Read().DeploymentStatuses()), v)
 }
 

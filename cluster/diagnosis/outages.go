@@ -203,7 +203,7 @@ func (f *outageFinder) releaseBefore(deployment string, began, servedAt time.Tim
 
 // isRepair reports whether revision a restores a volume, or reverts a revision that has failed or was withdrawn.
 func isRepair(a *verified.Accepted, recorded cluster.DeploymentStatus) bool {
-	if restoresVolume(a.Previous.Desired, a.Desired) {
+	if len(verified.RestoredVolumes(a.Previous.Desired, a.Desired)) > 0 {
 		return true
 	}
 	if a.Previous.Revision == recorded.Converged || slices.Contains(recorded.Releases, a.Previous.Revision) {
@@ -234,7 +234,7 @@ func (f *outageFinder) downgradeOfKept(d *status.Deployment, service string) sta
 func rollbackFrom(d *status.Deployment, service string, bad *verified.Accepted, hold bool) status.Step {
 	previous := bad.Previous.Revision
 	isNewest := bad.Revision.String() == d.Revision || bad.Revision.String() == d.Target
-	widest := d.Rollback.WithDowngrade()
+	widest := d.Rollback.WithDowngrade(service)
 	if _, found := widest.Release(previous.String()); !found && isNewest && widest.HasRevision() {
 		previous, _ = signing.ParseHash(widest.Revision) // it comes from the view
 	}
@@ -250,12 +250,12 @@ func rollbackFrom(d *status.Deployment, service string, bad *verified.Accepted, 
 // rollbackStep returns the step that returns a service to a release, if a tag can do that. It prefers a tag without
 // --downgrade.
 func rollbackStep(d *status.Deployment, service string, to signing.Hash, hold bool) (_ status.Step, found bool) {
-	for _, rollback := range []*status.Rollback{d.Rollback, d.Rollback.WithDowngrade()} {
+	for _, rollback := range []*status.Rollback{d.Rollback, d.Rollback.WithDowngrade(service)} {
 		release, found := rollback.Release(to.String())
 		if !found || slices.Contains(release.Kept, service) {
 			continue
 		}
-		options := signing.RollbackOptions{Hold: hold, Downgrade: len(release.Downgraded) > 0}
+		options := release.Options(hold)
 		command := verified.RollbackToCommand(d.DisplayName(), to, options)
 		if release.Revision == rollback.Revision {
 			command = verified.RollbackCommand(d.DisplayName(), options)

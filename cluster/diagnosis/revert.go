@@ -7,7 +7,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // RevertSteps returns the step that undoes the newest revision a in git, after it has failed or was withdrawn. There is
@@ -55,11 +54,4 @@ func hasAccepted(a, other *verified.Accepted) bool {
 		a = a.Previous
 	}
 	return a != nil
-}
-
-// restoresVolume reports whether a volume of the revision was has another restore in the revision is.
-func restoresVolume(was, is *desired.Deployment) bool {
-	return slices.ContainsFunc(is.Volumes, func(v desired.Volume) bool {
-		return v.Restores() && was.Volume(v.Name) != nil && was.EngineVolume(v.Name) != is.EngineVolume(v.Name)
-	})
 }

@@ -4,9 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
-	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -53,23 +51,5 @@ func TestNoRevertOfFilesThatAnotherClusterShares(t *testing.T) {
 	staging := revisions("staging", 1, 2)
 	if _, isSafe := revertTo(view, staging, staging.Previous); isSafe {
 		t.Error("the revert counts as safe, although production may never have accepted the files")
-	}
-}
-
-// After a restore, a rollback could repeat the migration that damaged the data.
-func TestNoRollbackIsOfferedAfterARestore(t *testing.T) {
-	for engine, want := range map[string]bool{"": true, "jaco_shop_data.latest": false} {
-		shop := accepted(newCommit, spec("api", "1"))
-		shop.Previous = accepted(oldCommit, spec("api", "2"))
-		shop.Previous.Desired.Volumes = []desired.Volume{{Name: "data"}}
-		shop.Desired.Volumes = []desired.Volume{{Name: "data", Engine: engine}}
-		if engine != "" {
-			shop.Desired.Volumes[0].Restore = &desired.VolumeRestore{}
-		}
-		d := &status.Deployment{Rollback: &status.Rollback{Revision: oldCommit.String()}}
-		state := clustertest.Initialized(t).State.Read()
-		if got := rollbackHelps(state, shop, cluster.DeploymentStatus{Converged: newCommit}, d); got != want {
-			t.Errorf("with the volume %q, a rollback is offered: %t", engine, got)
-		}
 	}
 }

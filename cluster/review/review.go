@@ -203,15 +203,10 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison, trust *signing.Trus
 		before, after = before.WhenOpen, after.WhenOpen
 	}
 	r.Dangers = append(r.Dangers, dangers(before, after)...)
-	r.Unpinned = desired.UnpinnedChanges(before, after)
 	if before != nil && after != nil {
 		r.addCancelledEdits(c)
 	}
-	for _, change := range desired.DiffWithVolumeNodes(before, after) {
-		for _, value := range change.Values(before, after) {
-			r.Changes = append(r.Changes, Change{Service: change.Service, Kind: change.Kind, FieldChange: value})
-		}
-	}
+	r.setChanges(before, after)
 	// A signer with fewer rights may have written a file while nothing used it.
 	for _, name := range slices.Sorted(maps.Keys(newFiles.read)) {
 		file := folderOf(c) + "/" + name
@@ -222,6 +217,17 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison, trust *signing.Trus
 				Diff:    hunks(nil, newFiles.read[name]),
 				Summary: summarizeSecret(file, nil, newFiles.read[name], trust),
 			})
+		}
+	}
+}
+
+// setChanges sets the fields that list the differences between two revisions of a deployment.
+func (r *Review) setChanges(before, after *desired.Deployment) {
+	r.Unpinned = desired.UnpinnedChanges(before, after)
+	r.Changes = []Change{}
+	for _, change := range desired.DiffWithVolumeNodes(before, after) {
+		for _, value := range change.Values(before, after) {
+			r.Changes = append(r.Changes, Change{Service: change.Service, Kind: change.Kind, FieldChange: value})
 		}
 	}
 }

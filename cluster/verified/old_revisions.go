@@ -66,3 +66,19 @@ func (v *View) HasDefaultBackups() bool { return v.Rules >= signing.RulesRelease
 
 // RefusesRisks returns desired.Terms.RefusesRisks for a claim with the given rules.
 func RefusesRisks(rules signing.Rules) bool { return rules >= signing.RulesRelease9 }
+
+// CountsHostPaths reports whether a rollback of revision a protects a host path like a volume. For an earlier
+// revision, see ChangesImageOnHostPath.
+func (a *Accepted) CountsHostPaths() bool { return a.Rules >= signing.RulesRelease9 }
+
+// mayRollBackAcrossRestore reports whether a rollback of revision a may start an earlier release on restored data.
+func (a *Accepted) mayRollBackAcrossRestore() bool { return a.Rules < signing.RulesRelease9 }
+
+// mayDowngradeUnnamed reports whether a downgrade of revision a that names no service applies to every web service.
+func (a *Accepted) mayDowngradeUnnamed() bool { return a.Rules < signing.RulesRelease9 }
+
+// hasNamedDowngrades reports whether every node limits a downgrade to the services that its tag names.
+func (v *View) hasNamedDowngrades() bool { return v.Rules >= signing.RulesRelease9 }
+
+// MayMoveToOtherImage reports whether a volume of revision a may move to a node that has another image under the tag.
+func (a *Accepted) MayMoveToOtherImage() bool { return a.Rules < signing.RulesRelease9 }

@@ -10,8 +10,8 @@ import (
 
 // ChangesData reports whether returning a service from the newer revision to the base revision
 // would endanger its data. That is the case if, in the newer revision, the service writes to a
-// different volume or host path, or writes to any volume with a different image. A nil base means that the older
-// revision is unknown. The result is always false for a job. The parameter unnamed lists the
+// different volume or host path, or writes to any volume or host path with a different image. A nil base means that the
+// older revision is unknown. The result is always false for a job. The parameter unnamed lists the
 // service's unnamed volumes.
 func ChangesData(base, newer *Accepted, name string, unnamed []cluster.Volume) bool {
 	spec := newer.Desired.Service(name)
@@ -21,6 +21,9 @@ func ChangesData(base, newer *Accepted, name string, unnamed []cluster.Volume) b
 	if base != nil && slices.ContainsFunc(predecessors(base, newer, spec), func(old *desired.Service) bool {
 		return switchesStorage(base.Desired, old, newer.Desired, spec)
 	}) {
+		return true
+	}
+	if newer.CountsHostPaths() && changesHostPathData(base, newer.Desired, spec) {
 		return true
 	}
 	written := WrittenVolumes(newer.Desired, spec)
@@ -42,12 +45,41 @@ func ChangesData(base, newer *Accepted, name string, unnamed []cluster.Volume) b
 	})
 }
 
-// ChangesImageOnHostPath reports whether a service of the newer revision writes to a host path with another image than in the
-// base revision. A nil base means that the older revision is unknown. The result is always false for a job.
+// changesHostPathData is the part of ChangesData for the host paths of spec, a service of the newer revision d.
+func changesHostPathData(base *Accepted, d *desired.Deployment, spec *desired.Service) bool {
+	return slices.ContainsFunc(DataMounts(d, spec), func(m DataMount) bool {
+		if m.HostPath == "" || base == nil {
+			return m.HostPath != ""
+		}
+		if old := base.Desired.Service(spec.Name); old != nil {
+			hadPath := slices.ContainsFunc(old.Container.Mounts, func(o desired.Mount) bool {
+				source := base.Desired.HostSource(&o)
+				return source != "" && desired.PathWithin(m.HostPath, source)
+			})
+			return MayChangeImage(old, spec) || !hadPath
+		}
+		// A new or renamed service matters only if it took over data from the base revision.
+		return slices.ContainsFunc(base.Desired.Services, func(other desired.Service) bool {
+			return slices.ContainsFunc(DataMounts(base.Desired, &other), m.overlaps)
+		})
+	})
+}
+
+// overlaps reports whether two mounts reach some of the same files in a named volume or a host path.
+func (m DataMount) overlaps(other DataMount) bool {
+	a := m.Location()
+	b := other.Location()
+	return a != "" && b != "" && desired.PathsOverlap(a, b)
+}
+
+// ChangesImageOnHostPath reports whether a service of the newer revision writes to a host path with another image than
+// in the base revision. It serves only the revisions that release 0.7 or 0.8 accepted, whose host paths ChangesData
+// ignores. A nil base means that the older revision is unknown. The result is always false for a job.
 func ChangesImageOnHostPath(base, newer *Accepted, name string) bool {
 	spec := newer.Desired.Service(name)
 	hasHostPath := slices.ContainsFunc(DataMounts(newer.Desired, spec), func(m DataMount) bool { return m.HostPath != "" })
-	if !hasHostPath || spec.Job || newer.keepsServicesByMount() {
+	hasOtherRules := newer.keepsServicesByMount() || newer.CountsHostPaths()
+	if !hasHostPath || spec.Job || hasOtherRules {
 		return false
 	}
 	hadOtherImage := func(old *desired.Service) bool { return MayChangeImage(old, spec) }

@@ -20,8 +20,8 @@ type Rollbacks struct {
 	// Volumes and HostPaths must include the records of the deployment's data.
 	Volumes   []cluster.Volume
 	HostPaths []cluster.HostPath
-	// Downgrade is the tag's choice; see signing.RollbackOptions.
-	Downgrade bool
+	// Options holds the tag's choices.
+	Options signing.RollbackOptions
 }
 
 // ErrNoRelease is returned for a deployment that has no release to return to.
@@ -48,15 +48,27 @@ func (r *Rollbacks) Releases() []signing.Hash {
 // downgradesMore reports whether the tag would downgrade a service that the rollback in force has kept.
 func (r *Rollbacks) downgradesMore() bool {
 	a := r.View.Deployments[r.Status.Name]
-	return r.Downgrade && len(a.downgraded(a.RollbackTarget(r.Status), r.Status).Kept) < len(r.Status.Kept)
+	return len(a.downgraded(r.running(), r.Status, r.Options).Kept) < len(r.Status.Kept)
+}
+
+// running returns the revision in force.
+func (r *Rollbacks) running() *Accepted {
+	a := r.View.Deployments[r.Status.Name]
+	if a.RunsEarlierRevision(r.Status) {
+		return a.RollbackTarget(r.Status)
+	}
+	return a
 }
 
 // To returns the status with which the deployment returns to a release, or an error that explains why it
 // cannot. In the result, Converged is that release.
 func (r *Rollbacks) To(release signing.Hash) (cluster.DeploymentStatus, error) {
 	a, s := r.View.Deployments[r.Status.Name], r.Status
-	if err := r.checkListed(release); err != nil {
+	if err := cmp.Or(r.checkNamed(), r.checkListed(release)); err != nil {
 		return s, err
+	}
+	if r.CrossesRestore(release) && !a.mayRollBackAcrossRestore() {
+		return s, ErrAcrossRestore
 	}
 	target := a.Previous.Find(release)
 	if err := target.checkReturn(); err != nil {
@@ -69,9 +81,7 @@ func (r *Rollbacks) To(release signing.Hash) (cluster.DeploymentStatus, error) {
 		if target.BelowFloor != "" {
 			return s, fmt.Errorf("revision %s may not run again: %s", release.Short(), target.BelowFloor)
 		}
-		if a.RunsEarlierRevision(s) {
-			running = a.RollbackTarget(r.Status)
-		}
+		running = r.running()
 		all := a.releases(s)
 		at := slices.Index(commitsOf(all), release)
 		s.Converged, s.Releases, s.Kept = release, commitsOf(all[at+1:]), r.keptSince(target, all[:at])
@@ -81,9 +91,7 @@ func (r *Rollbacks) To(release signing.Hash) (cluster.DeploymentStatus, error) {
 		s.RolledBack, s.OnRequest, s.Hold = a.Revision, true, cluster.Hold{}
 	}
 	s.Failure, s.FailedService, s.FailedReplica, s.PullCredentials = "", "", "", ""
-	if r.Downgrade {
-		s = a.downgraded(running, s)
-	}
+	s = a.downgraded(running, s, r.Options)
 	back := a.RollbackTarget(s)
 	switch {
 	case back == nil:
@@ -113,7 +121,7 @@ func (r *Rollbacks) checkListed(commit signing.Hash) error {
 }
 
 // keptOnRequest returns the recorded exemptions that also apply to a requested rollback. Such a rollback cancels an
-// unfinished update of an image on a host path.
+// old revision's unfinished update of an image on a host path; see ChangesImageOnHostPath.
 func (r *Rollbacks) keptOnRequest() (kept []cluster.KeptService) {
 	a := r.View.Deployments[r.Status.Name]
 	for _, k := range r.Status.WithoutDowngrade().Kept {

@@ -24,12 +24,14 @@ const UndoAdvice = "push a change of any setting, such as a new environment vari
 func (v *View) CheckRollback(snapshot *cluster.Snapshot, q *cluster.TagRequest) error {
 	s, _ := snapshot.DeploymentStatus(q.Deployment)
 	rollbacks := Rollbacks{View: v, Status: s, Nodes: snapshot.Nodes(), Volumes: snapshot.Volumes(), HostPaths: snapshot.HostPaths()}
-	rollbacks.Downgrade = q.RollbackOptions().Downgrade
+	rollbacks.Options = q.RollbackOptions()
 	releases := rollbacks.Releases()
 	switch _, err := rollbacks.To(q.Revision); {
 	case err == nil && predates(snapshot, q, v.Deployments[q.Deployment]):
 		return errors.New("the tag was signed before the revision that runs was accepted: check `jaco status`, then push a new tag")
 	case err == nil, q.Revision == s.Converged && v.Deployments[q.Deployment].RunsEarlierRevision(s):
+		return err
+	case errors.Is(err, ErrAcrossRestore), errors.Is(err, errUnnamedDowngrade): // these include their remedy
 		return err
 	case len(releases) > 0 && !slices.Contains(releases, q.Revision):
 		return fmt.Errorf("%w; run: %s", err, RollbackCommand(v.DisplayName(q.Deployment), q.RollbackOptions()))
@@ -47,6 +49,9 @@ func predates(snapshot *cluster.Snapshot, q *cluster.TagRequest, a *Accepted) bo
 
 // RollbackCommand returns the command that shows and requests the rollback of a deployment.
 func RollbackCommand(name string, options signing.RollbackOptions) string {
+	if len(options.Services) > 0 {
+		name += "/" + options.Services[0] // the command adds the services that return with it
+	}
 	command := "jaco audit review " + name + " --rollback"
 	if options.Hold {
 		command += " --hold"
@@ -89,7 +94,7 @@ func (v *View) RollbackHolds(q *cluster.TagRequest, all []cluster.TagRequest, s 
 // joinsRollback reports whether the tag o requests the same rollback as q, and has not been overtaken.
 func (v *View) joinsRollback(o, q *cluster.TagRequest) bool {
 	isSame := o.Deployment == q.Deployment && o.Revision == q.Revision &&
-		o.RollbackOptions().Downgrade == q.RollbackOptions().Downgrade
+		o.RollbackOptions().HasSameDowngrade(q.RollbackOptions())
 	return isSame && o.Requests(signing.ActionRollback) && !Overtaken(o, v)
 }
 

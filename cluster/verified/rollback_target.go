@@ -52,6 +52,18 @@ func (a *Accepted) RollbackTarget(s cluster.DeploymentStatus) *Accepted {
 	return &target
 }
 
+// AfterRollback returns the deployment that runs after a tag has returned from the newer revision to the older
+// revision, if the given services stay on the newer revision.
+func AfterRollback(newer, older *desired.Deployment, kept []string) *desired.Deployment {
+	good := &Accepted{Revision: signing.Hash{1}, Desired: older}
+	a := &Accepted{Revision: signing.Hash{2}, Desired: newer, Rules: signing.RulesNewest, Previous: good}
+	s := cluster.DeploymentStatus{Converged: good.Revision}
+	for _, service := range kept {
+		s.Kept = append(s.Kept, cluster.KeptService{Service: service, Healthy: a.Revision})
+	}
+	return a.RollbackTarget(s).withLogins(newer)
+}
+
 // revisionMix assembles a deployment from the services of several revisions.
 type revisionMix struct {
 	base    *Accepted
@@ -117,6 +129,9 @@ func conflicts(name string, older *Accepted, keptName string, newer *Accepted, a
 	old, kept := was.Service(name), is.Service(keptName)
 	if kept == nil {
 		return slices.Contains(requiredServices(old), keptName)
+	}
+	if endangersRestore(old, older, kept, newer) {
+		return true
 	}
 	renamed := added && is.Service(name) == nil
 	if renamed && slices.Contains(predecessors(older, newer, kept), old) || replacesPathOf(was, old, is, kept) {

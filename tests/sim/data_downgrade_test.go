@@ -28,8 +28,8 @@ func (d *dataRun) downgrade() {
 	}
 	d.say("git: downgrade to the previous release")
 	name := signing.QualifiedName(c.folder, c.environment)
-	d.git.tag(signing.RollbackOptions{Downgrade: true}.TagName(name, fmt.Sprint(len(d.commits))), good, "Roll back",
-		time.Now())
+	options := signing.RollbackOptions{Downgrade: true, Services: []string{"db"}}
+	d.git.tag(options.TagName(name, fmt.Sprint(len(d.commits))), good, "Roll back", time.Now())
 	hasReturned := d.await(2*effectTimeout, func() bool {
 		state := d.deployment(d.status())
 		runsOldImage := func(s status.Service) bool { return s.Name == "db" && s.Revision == good }

@@ -191,7 +191,7 @@ func (w *wayBack) downgradeByTag() {
 		w.deploy()
 	}
 	w.say("git: downgrade to the good release")
-	w.git.tag("rollback/shop/hold/downgrade/2", commit, "Roll back", time.Now())
+	w.git.tag("rollback/shop/hold/downgrade/web/2", commit, "Roll back", time.Now())
 	w.good = good
 	if w.dice.IntN(2) == 0 { // a fault during the downgrade
 		w.elapse(time.Duration(w.dice.IntN(12)) * time.Second)

@@ -192,3 +192,84 @@ func TestReviewWarnsOfRollbackInAnotherEnvironment(t *testing.T) {
 		t.Errorf("a later commit has the warnings %q", got)
 	}
 }
+
+func TestDowngradeNamesItsServices(t *testing.T) {
+	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:2'")
+	d := &r.status.Deployments[0]
+	d.Revision = commits[1]
+	d.Target = commits[1]
+	d.Services = []status.Service{{Name: "web"}, {Name: "store"}}
+	d.Rollback = &status.Rollback{
+		Releases: []status.Release{{Revision: commits[0], Reason: "web has used its data"}},
+		Downgrades: []status.Release{
+			{Revision: commits[0], Service: "web", Downgraded: []string{"jobs", "web"}, Kept: []string{"store"}},
+			{Revision: commits[0], Service: "store", Downgraded: []string{"store"}, Kept: []string{"web"}},
+		},
+	}
+	request := func(services ...string) ([]reviewGroup, error) {
+		return r.rollback(t.Context(), "", signing.RollbackOptions{Downgrade: true, Services: services})
+	}
+	r.status.Routes = []status.Route{{Deployment: "blog", Service: "web"}, {Deployment: "blog", Service: "store"}}
+	_, err := request()
+	wantParts(t, fmt.Sprint(err), "several web services", "review blog/web --rollback --downgrade --sign",
+		"review blog/store --rollback --downgrade --sign")
+	_, err = request("wbe")
+	wantParts(t, fmt.Sprint(err), "blog has no service wbe")
+
+	g := rig.Must[[]reviewGroup](t)(request("web"))[0]
+	wantParts(t, g.tags[0].name+" "+g.question+g.next,
+		"rollback/blog/downgrade/web,jobs/", "except for store", "blog/web")
+
+	r.status.Routes = r.status.Routes[:1]
+	d.Rollback.Downgrades = d.Rollback.Downgrades[:1]
+	g = rig.Must[[]reviewGroup](t)(request())[0]
+	wantParts(t, g.tags[0].name, "rollback/blog/downgrade/web,jobs/")
+}
+
+func TestOnlyADowngradeTakesAService(t *testing.T) {
+	flags := reviewFlags{name: "blog", service: "web", rollback: true}
+	if _, err := flags.selectTask(); err == nil {
+		t.Error("a plain rollback accepts a service, although it applies to the whole deployment")
+	}
+	flags.rollbackOptions.Downgrade = true
+	selected, _ := rig.Must[task](t)(flags.selectTask()).(rollbackTask)
+	if !slices.Equal(selected.options.Services, []string{"web"}) {
+		t.Errorf("the options are %+v", selected.options)
+	}
+}
+
+func TestRollbackDangersDescribeWhatWillRun(t *testing.T) {
+	// The text closes the service web, and leaves two braces open.
+	files := func(version, volume string) string {
+		return fmt.Sprintf("image: 'web:%[1]s', depends_on: {migrate: {condition: service_completed_successfully}}}, "+
+			"migrate: {image: 'migrate:%[1]s', restart: 'no'}, db: {image: 'db:%[1]s', volumes: ['%[2]s:/data']}}\n"+
+			"volumes: {%[2]s: {", version, volume)
+	}
+	r, commits := blogReviewer(t, files("1", "old"), files("2", "new"))
+	d := &r.status.Deployments[0]
+	d.Revision = commits[1]
+	d.Target = commits[1]
+	d.Rollback = &status.Rollback{Revision: commits[0], Kept: []string{"db"}}
+	shown := func() string {
+		section := rig.Must[[]reviewGroup](t)(r.rollback(t.Context(), "", signing.RollbackOptions{}))[0].sections[0]
+		return fmt.Sprint(section.Invalid, section.Dangers, section.Changes)
+	}
+	wantParts(t, shown(), "job migrate runs again", "web:2 → 1", "!volume new", "!db:2")
+
+	d.Revision = commits[0] // after an automatic rollback
+	d.Outcome.State = status.OutcomeWithdrawn
+	d.KeptServices = []string{"db"}
+	d.Rollback.Releases = []status.Release{{Revision: commits[0]}}
+	wantParts(t, shown(), "!runs again", "!web:2")
+}
+
+func TestRollbackAcrossARestoreAdvisesNoRevert(t *testing.T) {
+	r, commits := blogReviewer(t, "image: 'web:1'", "image: 'web:2'")
+	d := &r.status.Deployments[0]
+	d.Revision = commits[1]
+	d.Target = commits[1]
+	refused := status.Release{Revision: commits[0], Code: status.CodeBeforeRestore, Reason: "a volume was restored"}
+	d.Rollback = &status.Rollback{Releases: []status.Release{refused}}
+	_, err := r.rollback(t.Context(), "", signing.RollbackOptions{})
+	wantParts(t, fmt.Sprint(err), "a volume was restored", "!revert")
+}

@@ -53,7 +53,8 @@ const (
 func (f *reviewFlags) modes() []mode {
 	return []mode{
 		{isSet: f.head != "", parse: func() (task, error) { return pullRequestTask{head: f.head, base: f.base}, nil }},
-		{isSet: f.rollback, conflict: rollbackConflict, parse: f.parseRollback},
+		{isSet: f.rollback, conflict: rollbackConflict, parse: f.parseRollback,
+			takesService: f.rollbackOptions.Downgrade},
 		{isSet: f.restart, conflict: requestConflict, parse: f.requestParser(signing.ActionRestart), takesService: true},
 		{isSet: f.retry, conflict: requestConflict, parse: f.requestParser(signing.ActionRetry)},
 		{isSet: f.backup, conflict: requestConflict, parse: f.requestParser(signing.ActionBackup)},
@@ -76,7 +77,7 @@ func (f *reviewFlags) selectTask() (task, error) {
 		}
 	}
 	if f.service != "" && !selected.takesService {
-		return nil, cli.Usagef("only --restart and --exec take a service")
+		return nil, cli.Usagef("only --restart, --exec and --downgrade take a service")
 	}
 	t, err := selected.parse()
 	if err != nil {
@@ -117,7 +118,11 @@ func (f *reviewFlags) parseRollback() (task, error) {
 	if f.name == "" {
 		return nil, cli.Usagef("%s", rollbackConflict)
 	}
-	return rollbackTask{to: f.to, options: f.rollbackOptions}, nil
+	options := f.rollbackOptions
+	if f.service != "" {
+		options.Services = []string{f.service}
+	}
+	return rollbackTask{to: f.to, options: options}, nil
 }
 
 func (f *reviewFlags) requestParser(action signing.Action) func() (task, error) {

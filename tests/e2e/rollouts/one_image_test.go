@@ -102,6 +102,51 @@ func (r registries) pinEndsMixedImages(t *testing.T) {
 	r.Deploy(nil)
 }
 
+// moveKeepsImage moves a volume to a node that has the same image, and then to a node that has an older image under the
+// same tag.
+func (r registries) moveKeepsImage(t *testing.T) {
+	image := r.Registry.Name("store:16")
+	pullOn := func(m stage.Member) {
+		r.Check(m.Node.Engine.Do(t.Context(), http.MethodPost, "/images/create?fromImage="+image, nil, nil))
+	}
+	placedOn := func(m stage.Member) map[string]string {
+		return map[string]string{stage.Path("store"): fmt.Sprintf(`services:
+  web:
+    image: %s
+    volumes: ["data:/data"]
+    deploy: {update_config: {monitor: 1s}}
+volumes:
+  data: {x-jaco-node: %s}
+`, image, m.Name())}
+	}
+	awaitOn := func(m stage.Member) {
+		r.awaitBuild(t, "store", 9, func(p stage.Placed) bool { return p.Node == m.Name() })
+	}
+	first := r.Member(0)
+	second := r.Member(1)
+	r.publish(t, "store:16", 9)
+	pullOn(first)
+	r.Deploy(placedOn(first))
+	r.Deploy(placedOn(second))
+	awaitOn(second)
+
+	r.publish(t, "store:16", 1)
+	pullOn(first)
+	running := r.awaitBuild(t, "store", 9, nil)
+	r.Commit(placedOn(first))
+	r.Push()
+	var remedy string
+	pin := regexp.MustCompile(`jaco bootstrap images --pin [\w/]+`)
+	r.Eventually(failTime, "the move to wait", func(st *status.Status) (bool, string) {
+		remedy = pin.FindString(stage.Deployment(st, "store").Reason)
+		return remedy != "", stage.Summary(st)
+	})
+	r.awaitBuild(t, "store", 9, func(p stage.Placed) bool { return p.ID == running.ID })
+	r.NewShell(t, r.Any(), r.Alice, r.Repo).Run(remedy)
+	r.Deploy(nil)
+	awaitOn(first)
+}
+
 // commitRetriesWithRebuiltImage fixes a failed release by rebuilding its image. The next commit changes no setting.
 func (r registries) commitRetriesWithRebuiltImage(t *testing.T) {
 	image := r.Registry.Name("rebuilt:latest")

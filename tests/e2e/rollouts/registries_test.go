@@ -33,6 +33,7 @@ func TestRegistries(t *testing.T) {
 		{"rollback of a moved tag", r.movedTag},
 		{"scaling keeps the image", r.scalingKeepsImage},
 		{"pin ends mixed images", r.pinEndsMixedImages},
+		{"a move keeps the image", r.moveKeepsImage},
 		{"commit retries with a rebuilt image", r.commitRetriesWithRebuiltImage},
 		{"image arrives after its commit", r.lateImage},
 		{"new password retries the held revision", r.newPassword},

@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/traffic"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -29,6 +30,10 @@ func newWiki(t *testing.T) *World {
 	w.push(wiki("wiki:1", "db:1")...)
 	w.push(wiki("wiki:2", "db:2")...)
 	return w
+}
+
+func downgradeOf(services ...string) signing.RollbackOptions {
+	return signing.RollbackOptions{Downgrade: true, Services: services}
 }
 
 func (w *World) wantImages(want string) {
@@ -63,7 +68,7 @@ func TestDowngradeReturnsTheWebServiceAndItsWorker(t *testing.T) {
 	for name, before := range map[string]func(*World){
 		"at once": func(*World) {},
 		"after a plain tag": func(w *World) {
-			w.rollBack(false)
+			w.rollBack(signing.RollbackOptions{})
 			w.wantImages("db=db:2 web=wiki:2 worker=wiki:1")
 		},
 	} {
@@ -73,7 +78,7 @@ func TestDowngradeReturnsTheWebServiceAndItsWorker(t *testing.T) {
 			if command := w.alarm(traffic.CodeFailing).Step.Command; !strings.HasSuffix(command, " --downgrade --sign") {
 				t.Errorf("the alarm has the command %q", command)
 			}
-			w.rollBack(true)
+			w.rollBack(downgradeOf("web"))
 			w.wantImages("db=db:2 web=wiki:1 worker=wiki:1")
 			if d := w.record().Downgrade; len(d.Services) > 0 || d.Failure != "" {
 				t.Errorf("the downgrade has not ended: %+v", d)
@@ -84,10 +89,72 @@ func TestDowngradeReturnsTheWebServiceAndItsWorker(t *testing.T) {
 	}
 }
 
+// withStore is like wiki, and also gives db its own route, as CouchDB or MinIO has.
+func withStore(image, store string) []string {
+	route := `{domain: store.example.com, service: db, port: 80, tls: "off"}, `
+	return append(wiki(image, store), "routes: [", "routes: ["+route)
+}
+
+// followAlarm checks that the alarm's command downgrades web, and stores the tag that the command pushes.
+func (w *World) followAlarm() {
+	w.t.Helper()
+	command := w.alarm(traffic.CodeFailing).Step.Command
+	namesWeb := strings.HasPrefix(command, "jaco audit review shop/web --rollback")
+	if !namesWeb || !strings.Contains(command, "--downgrade") {
+		w.t.Fatalf("the alarm has the command %q", command)
+	}
+	w.rollBack(w.Status().Deployments[0].Rollback.WithDowngrade("web").Releases[0].Options(false))
+}
+
+func TestDowngradeAppliesOnlyToTheNamedService(t *testing.T) {
+	for name, store := range map[string]string{"another image": "db", "the same image": "wiki"} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.push(withStore("wiki:1", store+":1")...)
+			w.push(withStore("wiki:2", store+":2")...)
+			w.followAlarm()
+			w.wantImages("db=" + store + ":2 web=wiki:1 worker=wiki:1")
+			w.rollBack(downgradeOf("db"))
+			w.wantImages("db=" + store + ":1 web=wiki:1 worker=wiki:1")
+		})
+	}
+}
+
+func TestDowngradeIncludesAWorkerOnTheSameData(t *testing.T) {
+	files := func(image string) []string {
+		pairs := wiki(image, "db:1")
+		pairs[1] = strings.Replace(pairs[1], "}", `, volumes: ["uploads:/uploads"]}`, 1)
+		return pairs
+	}
+	w := newWorld(t)
+	w.push(files("wiki:1")...)
+	w.push(files("wiki:2")...)
+	w.followAlarm()
+	w.wantImages("db=db:1 web=wiki:1 worker=wiki:1")
+}
+
+func TestDowngradeWithoutNamesAppliesOnlyToOldRevisions(t *testing.T) {
+	w := newWorld(t)
+	w.push(withStore("wiki:1", "db:1")...)
+	w.push(withStore("wiki:2", "db:2")...)
+	rollbacks := verified.Rollbacks{View: w.view, Status: w.record(), Options: downgradeOf()}
+	if _, err := rollbacks.To(w.record().Releases[0]); err == nil || !strings.Contains(err.Error(), "names no service") {
+		t.Errorf("a tag without names has the error %v", err)
+	}
+
+	w.view.Deployments[Deployment].Rules = signing.RulesRelease8
+	w.view.Rules = signing.RulesRelease8 // the leader may ignore the names
+	if offered := w.Status().Deployments[0].Rollback; offered.HasDowngradeOf("web") || !offered.HasDowngradeOf("") {
+		t.Errorf("during the upgrade, status offers %+v", offered)
+	}
+	w.rollBack(downgradeOf())
+	w.wantImages("db=db:1 web=wiki:1 worker=wiki:1")
+}
+
 func TestFailedDowngradeReturnsToTheImageThatRan(t *testing.T) {
 	w := newWiki(t)
 	w.unreadable = "wiki:1"
-	w.rollBack(true)
+	w.rollBack(downgradeOf("web"))
 	w.wantImages("db=db:2 web=wiki:2 worker=wiki:2")
 	if reason := w.Status().Deployments[0].Reason; !strings.Contains(reason, "the downgrade was undone") {
 		t.Errorf("status says: %s", reason)

@@ -191,14 +191,14 @@ func (w *World) record() cluster.DeploymentStatus {
 func (w *World) withdraw() {
 	w.t.Helper()
 	w.push("web:1", "web:2")
-	w.rollBack(false)
+	w.rollBack(signing.RollbackOptions{})
 }
 
 // rollBack stores the record of a tag that returns to the newest release, and runs the scheduler.
-func (w *World) rollBack(downgrade bool) {
+func (w *World) rollBack(options signing.RollbackOptions) {
 	w.t.Helper()
 	rollbacks := verified.Rollbacks{View: w.view, Status: w.record(), Nodes: w.state.Read().Nodes(), Volumes: w.state.Read().Volumes()}
-	rollbacks.Downgrade = downgrade
+	rollbacks.Options = options
 	back, err := rollbacks.To(rollbacks.Releases()[0])
 	if err != nil {
 		w.t.Fatal(err)
