@@ -46,7 +46,7 @@ volumes:
     driver_opts: {type: overlay, device: overlay, o: "lowerdir=%[2]s/lower,upperdir=%[2]s/upper,workdir=%[2]s/work"}
 `
 
-// sevenBackupsTime limits an update that first backs up all data of copiesCompose.
+// sevenBackupsTime limits an update that backs up or restores all data of copiesCompose.
 const sevenBackupsTime = 3 * settleTime
 
 // TestEveryKindOfData has only a target. An update backs up each replica's copies, and a volume with its own storage.
@@ -63,9 +63,16 @@ func TestEveryKindOfData(t *testing.T) {
 		c.Check(os.Mkdir(filepath.Join(dir, name), 0o755))
 	}
 	allow(t, c, dir, "bind:"+dir+"/srv", "volume-driver:local")
+	deploy := func(compose string) {
+		commit := c.Commit(map[string]string{stage.Path("shop"): compose})
+		c.Push()
+		c.Eventually(sevenBackupsTime, "the rollout", func(st *status.Status) (bool, string) {
+			d := stage.Deployment(st, "shop")
+			return d != nil && d.Revision == commit, stage.Summary(st)
+		})
+	}
 	for release := range 2 {
-		c.Deploy(map[string]string{stage.Path("shop"): fmt.Sprintf(copiesCompose, release, dir)})
-		c.Settle(sevenBackupsTime)
+		deploy(fmt.Sprintf(copiesCompose, release, dir))
 	}
 	var saved []status.Backup
 	c.Eventually(sevenBackupsTime, "the backups", func(st *status.Status) (bool, string) {
@@ -100,8 +107,7 @@ func TestEveryKindOfData(t *testing.T) {
 	reader := "  web: {<<: *service, command: [-c, exec sleep 9999], volumes: [remote:/remote:ro, %s]}\n"
 	compose = strings.Replace(compose, "NAME: remote", "NAME: not-restored", 1)
 	compose = strings.Replace(compose, "\nservices:\n", "\nservices:\n"+fmt.Sprintf(reader, strings.Join(mounts, ", ")), 1)
-	c.Deploy(map[string]string{stage.Path("shop"): compose + strings.Join(volumes, "")})
-	c.Settle(sevenBackupsTime)
+	deploy(compose + strings.Join(volumes, ""))
 	want["remote"] = "remote"
 	root := filepath.Dir((&backups{Cluster: c}).path(t))
 	for name, text := range want {
