@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // openRisk is a risk in the clone's files that a patch may answer.
@@ -32,8 +33,8 @@ func (j *patchJob) addRisks(ctx context.Context) error {
 	}
 	for i := range j.clusters {
 		p := &j.clusters[i]
-		if len(p.refused) == 0 {
-			continue
+		if len(p.refused) == 0 || p.policy != "" && !hasCommit(revisions.Source, p.policy) {
+			continue // without the accepted commit, a risk that already runs would look new
 		}
 		drafts, err := j.tree.drafts(p.environments)
 		if err != nil {
@@ -47,6 +48,16 @@ func (j *patchJob) addRisks(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// hasCommit reports whether a repository, which may be nil, has a commit.
+func hasCommit(source signing.Source, commit string) bool {
+	id, err := signing.ParseHash(commit)
+	if source == nil || err != nil {
+		return false
+	}
+	_, err = signing.ReadCommit(source, id)
+	return err == nil
 }
 
 // runningRevision returns the revision with which the cluster compares the risks of a draft, or nil.
