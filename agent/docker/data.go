@@ -34,7 +34,7 @@ func (e *Engine) VolumePath(ctx context.Context, name string) (string, error) {
 	switch {
 	case v.Driver != "local" || v.Mountpoint == "":
 		return "", fmt.Errorf("the volume's driver %s does not expose its files: back up a command's output instead (dump)", v.Driver)
-	case len(v.Options) > 0 && !isMounted(v.Mountpoint):
+	case !isPlainDirectory(v) && !isMounted(v.Mountpoint):
 		return "", errors.New("the volume is a separate file system, which is mounted only while a container uses it")
 	}
 	if _, err := os.Stat(v.Mountpoint); err != nil {

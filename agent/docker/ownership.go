@@ -47,7 +47,7 @@ func (e *Engine) prepareMount(ctx context.Context, spec *engine.ContainerSpec, m
 	if err != nil {
 		return translate(err)
 	}
-	if _, err := os.Stat(res.Volume.Mountpoint); err != nil || res.Volume.Driver != "local" || len(res.Volume.Options) > 0 {
+	if _, err := os.Stat(res.Volume.Mountpoint); err != nil || !isPlainDirectory(res.Volume) {
 		return nil //nolint:nilerr // jacod cannot access the volume's files
 	}
 	if isEmpty(res.Volume) && !remapped {

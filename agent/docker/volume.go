@@ -46,11 +46,15 @@ func (e *Engine) EnsureVolume(ctx context.Context, v engine.Volume) error {
 // bind (rbind) that specifies no propagation mode. Otherwise unmounting the volume would also
 // unmount the host's disks; see rootOptions.
 func driverOptions(v engine.Volume) map[string]string {
+	isLocal := v.Driver == "" || v.Driver == "local"
+	if isLocal && len(v.Options) == 0 {
+		return engine.PruneProofOptions()
+	}
 	options := strings.Split(v.Options["o"], ",")
 	namesPropagation := slices.ContainsFunc(options, func(option string) bool {
 		return slices.Contains([]string{"shared", "slave", "private", "unbindable"}, strings.TrimPrefix(option, "r"))
 	})
-	if v.Driver != "" && v.Driver != "local" || !slices.Contains(options, "rbind") || namesPropagation {
+	if !isLocal || !slices.Contains(options, "rbind") || namesPropagation {
 		return v.Options
 	}
 	out := maps.Clone(v.Options)
@@ -67,8 +71,8 @@ func (e *Engine) ListVolumes(ctx context.Context) ([]engine.Volume, error) {
 	out := make([]engine.Volume, 0, len(res.Items))
 	for _, v := range res.Items {
 		isForeign := v.Labels[engine.LabelCluster] != e.cluster // the agent checks its own volumes when it measures them
-		out = append(out, engine.Volume{Name: v.Name, Driver: v.Driver, Options: v.Options, Labels: v.Labels,
-			Empty: isForeign && hasNoData(v), Mark: markOf(v)})
+		out = append(out, engine.Volume{Name: v.Name, Driver: v.Driver, Options: engine.DeclaredOptions(v.Options),
+			Labels: v.Labels, Empty: isForeign && hasNoData(v), Mark: markOf(v)})
 	}
 	return out, nil
 }
@@ -82,11 +86,16 @@ func (e *Engine) IsVolumeEmpty(ctx context.Context, name string) (bool, error) {
 	return hasNoData(res.Volume), nil
 }
 
+// isPlainDirectory reports whether a volume's files are in Docker's own directory.
+func isPlainDirectory(v volume.Volume) bool {
+	return v.Driver == "local" && len(engine.DeclaredOptions(v.Options)) == 0
+}
+
 // isEmpty reports whether a volume is an empty local directory. It returns false for a volume with
 // driver options, such as a network file system, because such a volume is mounted only while it is
 // in use.
 func isEmpty(v volume.Volume) bool {
-	if v.Driver != "local" || v.Mountpoint == "" || len(v.Options) > 0 {
+	if !isPlainDirectory(v) || v.Mountpoint == "" {
 		return false
 	}
 	directory, err := os.Open(v.Mountpoint)
@@ -100,7 +109,7 @@ func isEmpty(v volume.Volume) bool {
 
 // hasNoData is like isEmpty, but ignores the directory lost+found of a new file system.
 func hasNoData(v volume.Volume) bool {
-	if v.Driver != "local" || len(v.Options) > 0 {
+	if !isPlainDirectory(v) {
 		return false
 	}
 	_, err := os.Stat(v.Mountpoint) // jacod may not see Docker's directory

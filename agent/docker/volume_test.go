@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 func TestIsEmpty(t *testing.T) {
 	empty, full := t.TempDir(), t.TempDir()
+	pruneProof := volume.Volume{Driver: "local", Mountpoint: empty, Options: engine.PruneProofOptions()}
 	if err := os.WriteFile(filepath.Join(full, ".hidden"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -20,6 +22,7 @@ func TestIsEmpty(t *testing.T) {
 		want   bool
 	}{
 		"nothing in it":           {volume.Volume{Driver: "local", Mountpoint: empty}, true},
+		"created by JACO":         {pruneProof, true},
 		"a file":                  {volume.Volume{Driver: "local", Mountpoint: full}, false},
 		"mounted when it is used": {volume.Volume{Driver: "local", Mountpoint: empty, Options: map[string]string{"type": "nfs"}}, false},
 		"another driver":          {volume.Volume{Driver: "nfs", Mountpoint: empty}, false},
@@ -53,6 +56,23 @@ func TestDriverOptions(t *testing.T) {
 		v := engine.Volume{Driver: tt.driver, Options: map[string]string{"o": tt.options}}
 		if got := driverOptions(v)["o"]; got != tt.want || v.Options["o"] != tt.options {
 			t.Errorf("driver %q, o=%s: got %s, want %s; the input is now %s", tt.driver, tt.options, got, tt.want, v.Options["o"])
+		}
+	}
+}
+
+func TestOnlyPlainVolumesGetPruneProofOptions(t *testing.T) {
+	quota := map[string]string{"size": "1G"}
+	for _, test := range []struct {
+		volume engine.Volume
+		want   map[string]string
+	}{
+		{engine.Volume{}, engine.PruneProofOptions()},
+		{engine.Volume{Driver: "local"}, engine.PruneProofOptions()},
+		{engine.Volume{Driver: "plugin"}, nil},
+		{engine.Volume{Options: quota}, quota},
+	} {
+		if got := driverOptions(test.volume); !maps.Equal(got, test.want) {
+			t.Errorf("%+v gets the options %v, want %v", test.volume, got, test.want)
 		}
 	}
 }

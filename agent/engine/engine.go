@@ -187,11 +187,13 @@ type Container struct {
 	ID       string
 	Name     string // without the leading slash
 	Hostname string
-	Labels   map[string]string
-	Status   Status
-	PID      int  // of the main process; 0 if the container is not running
-	Dead     bool // the engine failed to remove the container, which cannot start again
-	Health   Health
+	// WorkingDir is the directory in which the main process starts, or "" for the root directory.
+	WorkingDir string
+	Labels     map[string]string
+	Status     Status
+	PID        int  // of the main process; 0 if the container is not running
+	Dead       bool // the engine failed to remove the container, which cannot start again
+	Health     Health
 	// HealthOutput is the output of the last failed check. The engine sets it only with HealthUnhealthy.
 	HealthOutput string
 	// HealthDue is when the next healthcheck result is due, or zero if there is no healthcheck.
@@ -279,7 +281,7 @@ type Image struct {
 type Volume struct {
 	Name   string
 	Driver string // "" means the local driver
-	// Options are the driver options.
+	// Options are the driver options, without the PruneProofOptions.
 	Options map[string]string
 	Labels  map[string]string
 	// Privileges are the privileges granted to the volume's deployment. The volume is created only

@@ -91,8 +91,9 @@ func (g *Grant) CheckVolume(request client.VolumeCreateOptions) error {
 		return err
 	}
 	driver, device := cmp.Or(request.Driver, "local"), request.DriverOpts["device"]
+	onlyDisablesQuota := len(request.DriverOpts) == 1 && request.DriverOpts["size"] == "0"
 	switch {
-	case driver == "local" && len(request.DriverOpts) == 0:
+	case driver == "local" && (len(request.DriverOpts) == 0 || onlyDisablesQuota):
 		return nil
 	case driver == "local" && isClean(device) && strings.Contains(","+request.DriverOpts["o"]+",", ",bind,"):
 		return g.checkBind(device, false)

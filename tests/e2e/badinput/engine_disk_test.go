@@ -98,14 +98,16 @@ func deleteDirectoryWithMostFiles(t *testing.T, c *stage.Cluster, disk *rig.Engi
 	check(t, os.RemoveAll(fields[len(fields)-1]))
 }
 
-// TestPrunedVolumeIsMissing prunes the volume of a service without replicas. Docker 20.10 sends no event that names
-// the volume.
+// TestPrunedVolumeIsMissing prunes the volume of a service without replicas. JACO has not created that volume, so it is
+// not protected. Docker 20.10 sends no event that names the volume.
 func TestPrunedVolumeIsMissing(t *testing.T) {
 	s := stage.New(t, stage.Config{})
 	books := func(replicas string) map[string]string {
 		return map[string]string{stage.Path("books"): "services:\n  store:\n    image: " + stage.Image + ":1\n    pull_policy: never\n" +
 			"    volumes: [files:/files]\n    deploy: {replicas: " + replicas + "}\nvolumes:\n  files: {}\n"}
 	}
+	existing := map[string]string{"Name": "jaco_books_files"}
+	check(t, s.Node.Engine.Do(t.Context(), http.MethodPost, "/volumes/create", existing, nil))
 	s.Deploy(books("1"))
 	s.Deploy(books("0"))
 	s.Quiet(time.Minute)
