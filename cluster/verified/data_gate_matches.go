@@ -54,8 +54,10 @@ func (g *DataGate) findAllMatches() (all []match) {
 			if old.Deployment == name || isRecent && !g.view.HasService(old.ServiceKey) {
 				removed = append(removed, old)
 			}
-			for i := 0; isAwaited && i < len(a.Desired.Services); i++ {
-				waiting = append(waiting, match{old, new(profileOf(a.Desired, &a.Desired.Services[i])), similar})
+			for i := range a.Desired.Services {
+				if s := &a.Desired.Services[i]; isAwaited || g.hadPathOf(a, s, &old) {
+					waiting = append(waiting, match{old, new(profileOf(a.Desired, s)), similar})
+				}
 			}
 		}
 		all = append(all, slices.DeleteFunc(findMatches(g.running(name), a.Desired, removed), g.takesExistingForNew)...)
@@ -68,6 +70,16 @@ func (g *DataGate) findAllMatches() (all []match) {
 	return slices.DeleteFunc(append(all, waiting...), func(m match) bool {
 		return m.old.ServiceKey != m.next.ServiceKey && g.view.HasService(m.old.ServiceKey)
 	})
+}
+
+// hadPathOf reports whether the service s of revision a has dropped a host path of a removed service, which it had in a
+// revision that has not converged. For example, the rename of both was held for another service's volume.
+func (g *DataGate) hadPathOf(a *Accepted, s *desired.Service, old *formerService) bool {
+	isOldPath := func(m DataMount) bool { return m.HostPath != "" && slices.Contains(old.locations(), m.HostPath) }
+	hasPath := func(r *Accepted) bool {
+		return r.Desired != nil && slices.ContainsFunc(DataMounts(r.Desired, r.Desired.Service(s.Name)), isOldPath)
+	}
+	return !a.forgetsHeldRename() && !hasPath(a) && g.hasOpenRevision(a, hasPath)
 }
 
 // takesExistingForNew reports whether a match gives another service's data to a service that has already converged. Every

@@ -95,14 +95,36 @@ func (g *DataGate) verdict(a *Accepted, v *desired.Volume, own *boundVolume, rel
 		verdict.Remedies = append(verdict.Remedies, revertRemedy())
 	}
 	leave := g.leave(a, v, own, released)
-	if own != nil && v.Restore == nil && slices.Contains(g.view.PastChoices.Originals, own.DockerName) {
+	returns := own != nil && v.Restore == nil
+	switch {
+	case returns && slices.Contains(g.view.PastChoices.Originals, own.DockerName):
 		leave.Note = "a commit from before the recovery has asked for that, and it took effect unless it was rolled back"
 		verdict.Remedies = slices.Insert(verdict.Remedies, 0, leave)
-	} else {
+	case returns && g.beganEmptyInPlaceOf(a, released[0], own):
+		leave.Note = cluster.JoinReasons(leave.Note, released[0].DockerName+" began empty, so it lacks that data")
+		verdict.Remedies = slices.Insert(verdict.Remedies, 0, leave)
+	default:
 		verdict.Remedies = append(verdict.Remedies, leave)
 	}
 	return verdict
 }
+
+// beganEmptyInPlaceOf reports whether a release of a has left the volume own, and has started empty on a candidate.
+// A mistyped name is one cause.
+func (g *DataGate) beganEmptyInPlaceOf(a *Accepted, c candidate, own *boundVolume) bool {
+	beganEmpty := false
+	for _, r := range a.releases(g.status(a.Name)) { // newest first
+		v := r.VolumeOf(c.DockerName)
+		if v == nil {
+			return beganEmpty && !own.Empty && r.VolumeOf(own.DockerName) != nil
+		}
+		wasConfirmed := v.HasOwnName() && !v.External && slices.ContainsFunc(r.Desired.Services, leavesAnyData)
+		beganEmpty = wasConfirmed || v.From == desired.FromNothing && !v.Restores()
+	}
+	return false
+}
+
+func leavesAnyData(s desired.Service) bool { return len(s.LeaveData) > 0 }
 
 // otherWaiting returns the first other deployment that is held because of a candidate, or "".
 func (g *DataGate) otherWaiting(deployment string, c candidate) (first string) {

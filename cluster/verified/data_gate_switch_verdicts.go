@@ -43,8 +43,32 @@ func (g *DataGate) switchVerdict(a *Accepted, s *Switch) Verdict {
 		verdict.Remedies = g.carryData(a, s)
 		confirm = g.leaveData(a, s.Service, target, "switch to "+s.To.String())
 	}
-	verdict.Remedies = append(verdict.Remedies, revertRemedy(), confirm)
+	verdict.Remedies = append(verdict.Remedies, revertRemedy())
+	if g.undoesMountChange(a, s) {
+		verdict.Remedies = slices.Insert(verdict.Remedies, 0, confirm)
+	} else {
+		verdict.Remedies = append(verdict.Remedies, confirm)
+	}
 	return verdict
+}
+
+// undoesMountChange reports whether a switch of revision a returns to the mount of an earlier release, which a later
+// release has left with x-jaco-leave-data. The switch may correct a typo, and the later storage lacks the earlier data.
+func (g *DataGate) undoesMountChange(a *Accepted, s *Switch) bool {
+	target, storage := s.From.Target, s.To
+	if s.Mount == nil {
+		target, storage = s.MovedTo, s.From.Storage
+	}
+	isEarlierMount := func(m DataMount) bool { return m.Target == target && m.Storage == storage }
+	wasLeft := false
+	for _, r := range a.releases(g.status(a.Name)) { // newest first
+		old := r.Desired.Service(s.Service.Name)
+		if slices.ContainsFunc(DataMounts(r.Desired, old), isEarlierMount) {
+			return wasLeft
+		}
+		wasLeft = hadLeaveData(r.Desired, s.Service, target)
+	}
+	return false
 }
 
 // carryData returns the steps with which the service of a switch gets its earlier data, if a revert is not the only way.

@@ -32,7 +32,7 @@ type Verdict struct {
 	// Source names the other deployment whose data the problem concerns, or is "".
 	Source string `json:"source,omitempty"`
 	// Remedies is sorted by safety: using the existing data comes before a restore, and a restore
-	// before giving data up.
+	// before giving data up. A return to the data from before an empty start comes first, although it hides writes.
 	Remedies []Remedy `json:"remedies"`
 }
 

@@ -30,15 +30,6 @@ func (e *explorer) countNeedlessHold(b *branch) {
 	}
 }
 
-// isUnrecognizable reports whether the files no longer show that the database is the same application. It has another folder,
-// name, image, mount path and host path. The manual lists this limit.
-func (b *branch) isUnrecognizable() bool {
-	db, was := b.layout[appDB], b.deployed[appDB]
-	isOtherProgram := db.vendor != was.vendor && db.target != was.target
-	hasOtherNames := db.service != was.service && db.hostPath != was.hostPath
-	return isOtherProgram && db.folder != was.folder && hasOtherNames
-}
-
 // mountAdvice matches the advice to mount storage at a path.
 var mountAdvice = regexp.MustCompile("^to keep the data, mount .*(?::| at )(/[a-z]+)")
 

@@ -24,7 +24,8 @@ import (
 //   - An app writes where its deployed files say.
 //   - While a commit is held, each app that ran keeps running.
 //   - A revision that was not held at its push is not held later.
-//   - The first remedy of each verdict ends the wait, and leads each app to its rows.
+//   - The first remedy of each verdict ends the wait, and leads each app to its rows. After a revert of an empty start,
+//     those are the earlier rows.
 //   - No remedy that promises to keep the data loses a row, or gives an app the rows of another.
 //   - A commit does not wait if it selects the rows of each app, and leaves no rows behind. Among the edits of mounts and
 //     images, such waits are limited instead; see countNeedlessHold.
@@ -128,6 +129,8 @@ func TestLongerHistories(t *testing.T) {
 			// A new worker takes the mount that the renamed database drops.
 			"rename the folder and rename the service; add or remove a worker and remove or add the mount",
 			"rename the folder and rename the service; another image and another host path",
+			// Only the held revision shows that the database is the same.
+			"rename the folder and rename the service; an image with another path and another host path",
 		},
 	} {
 		for _, history := range histories {
@@ -138,9 +141,7 @@ func TestLongerHistories(t *testing.T) {
 				edits[slices.IndexFunc(edits, func(change edit) bool { return change.name == name })].apply(&next)
 				b, _ = e.push(b, name, next) // reports lost rows
 			}
-			if e.checkPromises(b, b.holds()); e.counts["unrecognizable"] > 0 {
-				t.Errorf("%s: the database has lost its rows", history)
-			}
+			e.checkPromises(b, b.holds())
 		}
 	}
 }
@@ -449,10 +450,6 @@ func (e *explorer) write(b *branch) bool {
 		}
 		if b.expected[i]&^b.disks[disk.key()] != 0 {
 			if isRequested := b.asked[i] || b.mayLeave[i] || slices.Contains(b.crashedOn, disk.name); !isRequested || !isDeployed {
-				if i == appDB && b.isUnrecognizable() {
-					e.counts["unrecognizable"]++
-					return false
-				}
 				return e.failf(b, "lost rows", "app %d went from %s to %s", i, b.lastUsed[i], disk.key())
 			}
 			e.counts["requested switches"]++
@@ -532,8 +529,10 @@ func (e *explorer) checkRemedies(b branch) bool {
 	if len(holds) == 0 {
 		return true
 	}
+	mayReturn := false // a first remedy leaves the present rows
 	for name, hold := range holds {
 		for _, v := range hold.Causes {
+			mayReturn = mayReturn || v.Verdict.Code == verified.WouldUseOldData && v.Verdict.Remedies[0].HidesWrites
 			isAdded := next[appAdded].folder == name && v.Verdict.Remedies[0].Volume == next[appAdded].volume && expected[appAdded] == 0
 			switch {
 			case strings.Contains(v.Verdict.Remedies[0].Purpose, "undo the changes of cache"):
@@ -563,6 +562,10 @@ func (e *explorer) checkRemedies(b branch) bool {
 	}
 	for i, a := range next {
 		lostRows := expected[i]&^after.expected[i] != 0 && !b.asked[i] && !slices.Contains(b.crashedOn, after.lastUsed[i])
+		earlier := after.expected[i] & b.written[programOf(i)]
+		if mayReturn && earlier != 0 && earlier&expected[i] == 0 { // the app has the rows from before its empty start
+			lostRows = false
+		}
 		if !a.absent && (!after.runs[i] || lostRows) {
 			return e.failf(&after, "wrong remedy", "app %d runs: %t, on %s; %v; %v", i, after.runs[i], after.lastUsed[i], holds, after.sim.reasons())
 		}
