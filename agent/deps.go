@@ -53,6 +53,8 @@ type ContainerDeps struct {
 	SavedLogs LogFiles
 	// HostNames keeps the host names of slots through a restart of jacod.
 	HostNames HostNames
+	// DataDirectories keeps the data directories of slots through a restart of jacod.
+	DataDirectories DataDirectories
 	// AwaitedProjects keeps the wait for a cutover through a reboot.
 	AwaitedProjects AwaitedProjects
 	// StoppedAtShutdown returns the IDs of the containers that StopAll stopped at the last machine

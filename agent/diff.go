@@ -299,8 +299,14 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 			return
 		}
 		rep := d.runningReport(r, c)
+		directory := d.directoryChecks[c.ID]
+		if directory.amend(&rep, &r); directory.isPending {
+			d.wakeAt(d.now.Add(directoryInterval))
+		}
 		rep.Ports = d.planPortChecks(r, c, rep.Addresses)
-		if !d.awaitsFirstCheck(r, c) {
+		if directory.hasPassed && rep.NoHealthcheck { // the replica becomes ready, perhaps without a change of its phase
+			d.plan.reports = append(d.plan.reports, rep)
+		} else if !d.awaitsFirstCheck(r, c) {
 			d.report(r, rep)
 		}
 		d.planRecheck(r, c)

@@ -47,6 +47,7 @@ type loop struct {
 	settled          settledSet
 	health           healthHistory
 	hostNames        *hostNameKeeper
+	directories      *directoryGuard
 	cancels          map[string]context.CancelFunc
 	events           []cluster.Event // audit events to send with the next reports
 	blamed           map[string]bool // replica and reason pairs already passed to Misbehaviour
@@ -65,6 +66,7 @@ func (l *loop) reset() {
 	l.lastConverged, l.statuses = convergedClaims{}, statusCache{}
 	l.memory = map[string]memory{}
 	l.health, l.hostNames = healthHistory{}, newHostNameKeeper(l.HostNames, l.Log)
+	l.directories = newDirectoryGuard(&l.Deps)
 	l.blamed = map[string]bool{}
 	l.cancels = map[string]context.CancelFunc{}
 }
@@ -212,6 +214,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 	in.relabelChangedChecks()
 	in.addNodeHealth()
 	l.health.observe(in)
+	in.directoryChecks = l.directories.observe(in)
 	in.covered = covered(snapshot, in.assigned)
 	l.trackAnonymousVolumes(in.containers)
 	l.setStaleReason(newerContainer(snapshot, in.containers))

@@ -58,6 +58,8 @@ type input struct {
 	records []cluster.Volume
 	// inventoryComplete is true once this node has reported all of its volumes.
 	inventoryComplete bool
+	// directoryChecks holds the updated containers that must find their data directory, by container ID.
+	directoryChecks map[string]directoryCheck
 	// checked holds the results of the port watcher, by container ID.
 	checked map[string]checkResult
 	memory  map[string]memory // by action key

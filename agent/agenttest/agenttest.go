@@ -33,6 +33,7 @@ func Deps() agent.Deps {
 			Files:             &replicaFiles[desired.Mount]{},
 			LastLines:         &lineFiles{},
 			SavedLogs:         &logFiles{},
+			DataDirectories:   &list[agent.DataDirectory]{},
 			HostNames:         &list[agent.HostName]{},
 			AwaitedProjects:   &list[string]{},
 			StoppedAtShutdown: func() []string { return nil },

@@ -189,6 +189,7 @@ func containerFromInspect(in container.InspectResponse) engine.Container {
 		host := cmp.Or(in.HostConfig, &container.HostConfig{})
 		c.Labels = engine.TrustedLabels(c.Name, string(host.NetworkMode), in.Config.Labels)
 		c.Hostname = in.Config.Hostname
+		c.WorkingDir = in.Config.WorkingDir
 		if t := in.Config.StopTimeout; t != nil {
 			c.StopGrace = time.Duration(*t) * time.Second
 		}

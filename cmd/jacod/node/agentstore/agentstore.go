@@ -78,6 +78,28 @@ func (h HostNames) Save(names []agent.HostName) error {
 	return datadir.SaveNote(h.DataDir, hostNamesFile, hostNameList{names})
 }
 
+// dataDirectoriesFile holds the directories in which the slots on this node have kept their data.
+const dataDirectoriesFile = "data-directories.json"
+
+// DataDirectories reads and writes dataDirectoriesFile.
+type DataDirectories struct{ DataDir string }
+
+// dataDirectoryList is the content of dataDirectoriesFile.
+type dataDirectoryList struct {
+	Slots []agent.DataDirectory `json:"slots"`
+}
+
+// Load implements agent.DataDirectories.
+func (d DataDirectories) Load() ([]agent.DataDirectory, error) {
+	list, err := datadir.LoadNote[dataDirectoryList](d.DataDir, dataDirectoriesFile)
+	return list.Slots, err
+}
+
+// Save implements agent.DataDirectories.
+func (d DataDirectories) Save(directories []agent.DataDirectory) error {
+	return datadir.SaveNote(d.DataDir, dataDirectoriesFile, dataDirectoryList{directories})
+}
+
 // awaitedProjectsFile lists the Compose projects whose cutover this node waits for.
 const awaitedProjectsFile = "awaited-projects.json"
 

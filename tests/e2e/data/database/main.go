@@ -36,7 +36,7 @@ const owner = 999
 
 // Paths in the image.
 var (
-	volume   = cmp.Or(os.Getenv("PGDATA"), "/data")
+	volume   = cmp.Or(os.Getenv("DATADIR"), os.Getenv("PGDATA"), "/data")
 	cluster  = volume + "/pgdata"
 	identity = volume + "/identity" // the data set's ID, readable without the server
 )
@@ -71,6 +71,9 @@ func main() {
 
 // serve returns only when the server could not be started.
 func serve() error {
+	if err := os.MkdirAll(volume, 0o755); err != nil {
+		return fmt.Errorf("create the data directory: %w", err)
+	}
 	if err := lock(); err != nil {
 		return err
 	}
