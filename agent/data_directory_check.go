@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -65,17 +66,22 @@ func newDirectoryUpdate(in *input, r *cluster.Replica, c *engine.Container, old 
 		return nil
 	}
 	for _, s := range in.deployments {
-		if s.Name == r.Deployment && in.view.Deployments[s.Name].Find(s.Converged).Follows(was) {
+		if s.Name == r.Deployment && isLaterRevision(in.view.Deployments[s.Name].Find(s.Converged), was) {
 			return nil // the record is outdated
 		}
 	}
 	isHealthy := c.Health == engine.HealthNone || c.Health == engine.HealthHealthy || in.memory[r.ID].passed == c.ID
-	isChecked := is.Follows(was) && !is.MayChangeWorkingDirectory() && slices.Contains(c.Mounts, old.Mount)
+	isChecked := isLaterRevision(is, was) && !is.MayStartWithoutData() && slices.Contains(c.Mounts, old.Mount)
 	isConfirmed := slices.Contains(to.LeaveData, old.Mount.Target) && !slices.Contains(from.LeaveData, old.Mount.Target)
 	if !isHealthy || !isChecked || isConfirmed {
 		return nil
 	}
 	return &directoryUpdate{old, c, from, to, is.Desired.SettingsFile().ServicePlace(r.Service)}
+}
+
+// isLaterRevision reports whether revision a, which may be nil, is later than another revision of its deployment.
+func isLaterRevision(a, other *verified.Accepted) bool {
+	return a != nil && a.Previous.Find(other.Revision) != nil
 }
 
 // advance returns the next state of a check. At the timeout, the check fails only if a process has chosen another

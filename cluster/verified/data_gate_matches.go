@@ -79,7 +79,7 @@ func (g *DataGate) hadPathOf(a *Accepted, s *desired.Service, old *formerService
 	hasPath := func(r *Accepted) bool {
 		return r.Desired != nil && slices.ContainsFunc(DataMounts(r.Desired, r.Desired.Service(s.Name)), isOldPath)
 	}
-	return !a.forgetsHeldRename() && !hasPath(a) && g.hasOpenRevision(a, hasPath)
+	return !a.MayStartWithoutData() && !hasPath(a) && g.hasOpenRevision(a, hasPath)
 }
 
 // takesExistingForNew reports whether a match gives another service's data to a service that has already converged. Every

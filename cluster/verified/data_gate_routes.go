@@ -4,13 +4,24 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// This file has the part of the DataGate that follows a route to another service. A copied folder starts on storage of
+// routeGate is the part of the DataGate that follows a route to another service. A copied folder starts on storage of
 // its own without a hold, because the original keeps running. The data is missed only when the domain moves.
+type routeGate struct {
+	*DataGate
+	owners func() map[string][]cluster.ServiceKey // caches findOwners
+}
+
+func newRouteGate(gate *DataGate) *routeGate {
+	g := &routeGate{DataGate: gate}
+	g.owners = sync.OnceValue(g.findOwners)
+	return g
+}
 
 // SharesRoute reports whether two revisions have a route with the same domain and path, or the same TCP port.
 func SharesRoute(a, b *desired.Deployment) bool {
@@ -19,8 +30,8 @@ func SharesRoute(a, b *desired.Deployment) bool {
 	})
 }
 
-// findRouteOwners returns the services that had each route in a recent release, by desired.Route.Key.
-func (g *DataGate) findRouteOwners() map[string][]cluster.ServiceKey {
+// findOwners returns the services that had each route in a recent release, by desired.Route.Key.
+func (g *routeGate) findOwners() map[string][]cluster.ServiceKey {
 	owners := map[string][]cluster.ServiceKey{}
 	for _, name := range slices.Sorted(maps.Keys(g.view.Deployments)) {
 		for _, release := range g.view.Deployments[name].releases(g.status(name)) {
@@ -38,11 +49,11 @@ func (g *DataGate) findRouteOwners() map[string][]cluster.ServiceKey {
 	return owners
 }
 
-// checkRouteTakeovers adds a cause for each service of revision a that would serve the route of a similar service
+// check adds a cause for each service of revision a that would serve the route of a similar service
 // without its data. A service may return to a route that it had in a recent release.
-func (g *DataGate) checkRouteTakeovers(hold *DataHold, a *Accepted) {
+func (g *routeGate) check(hold *DataHold, a *Accepted) {
 	for _, r := range a.Desired.Routes {
-		routed, owners := a.Desired.Service(r.Service), g.routeOwners()[r.Key()]
+		routed, owners := a.Desired.Service(r.Service), g.owners()[r.Key()]
 		if routed == nil || slices.Contains(owners, cluster.ServiceKey{Deployment: a.Name, Service: r.Service}) {
 			continue
 		}
@@ -61,7 +72,7 @@ func (g *DataGate) checkRouteTakeovers(hold *DataHold, a *Accepted) {
 
 // ownerMatches compares a routed service of revision a with the route's earlier owner. If they have the same name or
 // image, it also pairs the other services of their deployments, such as the databases.
-func (g *DataGate) ownerMatches(a *Accepted, routed *desired.Service, owner cluster.ServiceKey) (found []match) {
+func (g *routeGate) ownerMatches(a *Accepted, routed *desired.Service, owner cluster.ServiceKey) (found []match) {
 	was := g.running(owner.Deployment)
 	hasImage := func(x, y *desired.Service) bool {
 		return desired.ImageRepository(x.Container.Image) == desired.ImageRepository(y.Container.Image)
@@ -85,7 +96,7 @@ func (g *DataGate) ownerMatches(a *Accepted, routed *desired.Service, owner clus
 }
 
 // withImageVolumes adds the volumes that only the image of a service declares.
-func (g *DataGate) withImageVolumes(old formerService) formerService {
+func (g *routeGate) withImageVolumes(old formerService) formerService {
 	for _, v := range g.all {
 		isOwn := v.Unnamed() && v.Deployment == old.Deployment && v.Service == old.Service
 		if isOwn && mountAt(old.spec, v.Target) == nil {
@@ -97,7 +108,7 @@ func (g *DataGate) withImageVolumes(old formerService) formerService {
 
 // removedOriginals returns the matches for a service of revision a that gets its first route shortly after another
 // deployment was removed. The routes of that deployment are no longer known, so the names and the images must be equal.
-func (g *DataGate) removedOriginals(a *Accepted, routed *desired.Service) (found []match) {
+func (g *routeGate) removedOriginals(a *Accepted, routed *desired.Service) (found []match) {
 	running := g.running(a.Name)
 	isOwn := func(r desired.Route) bool { return r.Service == routed.Name }
 	if running == nil || slices.ContainsFunc(running.Routes, isOwn) {
@@ -117,7 +128,7 @@ func (g *DataGate) removedOriginals(a *Accepted, routed *desired.Service) (found
 
 // checkTakeover adds a cause for each path at which the new service of a match lacks the data of the earlier service.
 // The parameter route is the route's key.
-func (g *DataGate) checkTakeover(hold *DataHold, a *Accepted, m match, route string) {
+func (g *routeGate) checkTakeover(hold *DataHold, a *Accepted, m match, route string) {
 	source := m.old.Deployment
 	_, environment := g.view.Locate(a.Name)
 	_, sourceEnvironment := g.view.Locate(source)
@@ -142,7 +153,7 @@ func (g *DataGate) checkTakeover(hold *DataHold, a *Accepted, m match, route str
 
 // confirmsTakeover reports whether the files of revision a select the data that replaces the data of a switch. A line
 // that the earlier service has too was only copied.
-func (g *DataGate) confirmsTakeover(a *Accepted, s *Switch) bool {
+func (g *routeGate) confirmsTakeover(a *Accepted, s *Switch) bool {
 	old, target := s.match.old.spec, s.From.Target
 	hasOldEntry := old != nil && slices.Contains(old.LeaveData, target)
 	isCopiedEntry := hasOldEntry && hadLeaveData(g.running(a.Name), s.Service, target)
@@ -158,7 +169,7 @@ func (g *DataGate) confirmsTakeover(a *Accepted, s *Switch) bool {
 }
 
 // takeoverVerdict describes why a service of revision a may not serve a route after a switch.
-func (g *DataGate) takeoverVerdict(a *Accepted, s *Switch, route string) Verdict {
+func (g *routeGate) takeoverVerdict(a *Accepted, s *Switch, route string) Verdict {
 	const purpose = "serve it without that data"
 	name, source := s.Service.Name, g.view.DisplayName(s.From.Deployment)+"/"+s.From.Service
 	use := Remedy{

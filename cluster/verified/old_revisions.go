@@ -56,15 +56,9 @@ func (a *Accepted) SkipsImageCheck() bool { return a.Rules < signing.RulesReleas
 // MayChangeDataDirectory reports whether an update to revision a may change the data directory of a database.
 func (a *Accepted) MayChangeDataDirectory() bool { return a.Rules < signing.RulesRelease8 }
 
-// MayChangeWorkingDirectory reports whether the processes of revision a may leave the directory in which the replaced
-// container has kept its data.
-func (a *Accepted) MayChangeWorkingDirectory() bool { return a.Rules < signing.RulesRelease9 }
-
-// mayTakeRouteWithoutData reports whether revision a may take over a route without the data behind it.
-func (a *Accepted) mayTakeRouteWithoutData() bool { return a.Rules < signing.RulesRelease9 }
-
-// forgetsHeldRename reports whether the services of revision a are matched without the revisions that were held before.
-func (a *Accepted) forgetsHeldRename() bool { return a.Rules < signing.RulesRelease9 }
+// MayStartWithoutData reports whether revision a may leave the working directory of the replaced container, take over a
+// route without the data behind it, or drop a host path that only a held revision shows to be the service's.
+func (a *Accepted) MayStartWithoutData() bool { return a.Rules < signing.RulesRelease9 }
 
 // skipsDefaultBackup reports whether an update to revision a waits for a backup only with `before_update: true`,
 // and only if it changes a job or a writer. That backup does not wait for the images, and a retry does not repeat it.

@@ -358,11 +358,6 @@ func (a *Accepted) Find(revision signing.Hash) *Accepted {
 	return a
 }
 
-// Follows reports whether revision a, which may be nil, is later than another revision of its deployment.
-func (a *Accepted) Follows(other *Accepted) bool {
-	return a != nil && a.Previous.Find(other.Revision) != nil
-}
-
 // Revisions yields the compiled deployment of revision a and of each earlier revision, newest
 // first. Any of these revisions may still have running replicas.
 func (a *Accepted) Revisions() iter.Seq[*desired.Deployment] {
