@@ -16,13 +16,15 @@ import (
 // startupPeriod separates the server of a container from the tasks that it starts later.
 const startupPeriod = time.Minute
 
-// DataDirectory is a working directory inside a writable mount, in the last container of a slot that was ready.
+// DataDirectory shows where the last container of a slot that was ready kept its data. Path is a working directory inside
+// the mount, and File is a file there that was open for writing. One of them may be "".
 type DataDirectory struct {
 	Deployment string       `json:"deployment"`
 	Service    string       `json:"service"`
 	Slot       int          `json:"slot"`
 	SpecHash   string       `json:"spec_hash"`
 	Path       string       `json:"path"`
+	File       string       `json:"file,omitempty"`
 	Mount      engine.Mount `json:"mount"`
 }
 
@@ -78,12 +80,16 @@ func (g *directoryGuard) observe(in *input) map[string]directoryCheck {
 	checks := map[string]directoryCheck{}
 	for _, r := range in.assigned {
 		at := slices.IndexFunc(g.recorded, func(d DataDirectory) bool { return d.slot() == replicaSlot(&r) })
-		if at < 0 || !isRunning(&r) || !r.HealthyAt.IsZero() {
+		if at < 0 || !isRunning(&r) {
 			continue
 		}
 		c := own[r.ID]
+		last := g.checks[c.ID]
+		if !r.HealthyAt.IsZero() && !last.isWatching && !last.hasMovedFile {
+			continue
+		}
 		if update := newDirectoryUpdate(in, &r, c, g.recorded[at]); update != nil {
-			checks[c.ID] = update.advance(g.checks[c.ID], g.lister.Processes(c), in.now)
+			checks[c.ID] = update.advance(last, g.lister, in.now)
 		}
 	}
 	g.sampled = sampled
@@ -96,24 +102,27 @@ func (g *directoryGuard) record(in *input, r *cluster.Replica, c *engine.Contain
 	if !slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Writable }) {
 		return
 	}
+	found := DataDirectory{Deployment: r.Deployment, Service: r.Service, Slot: r.Slot, SpecHash: r.SpecHash}
 	for p := range g.lister.Processes(c) {
-		mount := mountOfPath(c, p.Directory)
-		if !mount.Writable || p.Delay > startupPeriod {
-			continue
+		if mount := mountOfPath(c, p.Directory); mount.Writable && p.Delay <= startupPeriod {
+			found.Path = p.Directory
+			found.Mount = mount
+			break
 		}
-		found := DataDirectory{r.Deployment, r.Service, r.Slot, r.SpecHash, p.Directory, mount}
-		if slices.Contains(g.recorded, found) {
-			return
-		}
-		isObsolete := func(d DataDirectory) bool {
-			spec, _ := in.view.Spec(d.Deployment, d.Service, d.SpecHash)
-			return spec == nil || d.slot() == found.slot()
-		}
-		g.recorded = append(slices.DeleteFunc(slices.Clone(g.recorded), isObsolete), found)
-		if err := g.store.Save(g.recorded); err != nil {
-			g.log.Warn("cannot save the data directories of replicas", "error", err)
-		}
+	}
+	if found.File = dataFileOf(c, g.lister.WrittenFiles(c), found.Mount); found.File != "" {
+		found.Mount = mountOfPath(c, found.File)
+	}
+	if !found.Mount.Writable || slices.Contains(g.recorded, found) {
 		return
+	}
+	isObsolete := func(d DataDirectory) bool {
+		spec, _ := in.view.Spec(d.Deployment, d.Service, d.SpecHash)
+		return spec == nil || d.slot() == found.slot()
+	}
+	g.recorded = append(slices.DeleteFunc(slices.Clone(g.recorded), isObsolete), found)
+	if err := g.store.Save(g.recorded); err != nil {
+		g.log.Warn("cannot save the data directories of replicas", "error", err)
 	}
 }
 

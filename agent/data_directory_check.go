@@ -32,6 +32,9 @@ type directoryCheck struct {
 	hasPassed bool
 	hasMoved  bool   // a process has been in another directory
 	failure   string // the reason to report
+	// isWatching is set while a container without a healthcheck may still open a data file, and hasMovedFile once a
+	// container has opened it elsewhere.
+	isWatching, hasMovedFile bool
 }
 
 // amend changes the report on a running replica, so that it is not ready until the check passes.
@@ -84,11 +87,25 @@ func isLaterRevision(a, other *verified.Accepted) bool {
 	return a != nil && a.Previous.Find(other.Revision) != nil
 }
 
-// advance returns the next state of a check. At the timeout, the check fails only if a process has chosen another
-// directory, so a command such as sleep passes.
-func (u *directoryUpdate) advance(check directoryCheck, all iter.Seq[engine.Process], now time.Time) directoryCheck {
-	if check.hasPassed {
+// advance returns the next state of a check.
+func (u *directoryUpdate) advance(check directoryCheck, lister engine.ProcessLister, now time.Time) directoryCheck {
+	if check.hasMovedFile {
 		return check
+	}
+	if file := u.movedFile(lister); file != "" {
+		return directoryCheck{hasMovedFile: true, failure: u.describe(u.File, "writes to "+file)}
+	}
+	check = u.search(check, lister.Processes(u.container), now)
+	isStarting := u.container.Health == engine.HealthNone && now.Sub(u.container.StartedAt) < startupPeriod
+	check.isWatching = isStarting && u.File != ""
+	return check
+}
+
+// search looks for a process in the data directory. At the timeout, the check fails only if a process has chosen another
+// directory, so a command such as sleep passes.
+func (u *directoryUpdate) search(check directoryCheck, all iter.Seq[engine.Process], now time.Time) directoryCheck {
+	if check.hasPassed || u.Path == "" {
+		return directoryCheck{hasPassed: true}
 	}
 	elsewhere := ""
 	for p := range all {
@@ -107,7 +124,7 @@ func (u *directoryUpdate) advance(check directoryCheck, all iter.Seq[engine.Proc
 	}
 	check.isPending = now.Sub(check.began) < timeout
 	if !check.isPending && elsewhere != "" {
-		check.failure = u.describe(elsewhere)
+		check.failure = u.describe(u.Path, "works in "+elsewhere)
 	}
 	check.hasPassed = !check.isPending && check.failure == ""
 	return check
@@ -122,12 +139,12 @@ func (u *directoryUpdate) isChosen(directory string) bool {
 }
 
 // describe returns the failure and its remedies.
-func (u *directoryUpdate) describe(directory string) string {
+func (u *directoryUpdate) describe(data, action string) string {
 	confirm := fmt.Sprintf("to leave that data, add `%s: [%s]` %s", desired.LeaveDataField, u.Mount.Target, u.place)
 	if slices.Contains(u.from.LeaveData, u.Mount.Target) {
 		confirm += "; that entry was used before, so first push the earlier version without it"
 	}
 	return engine.Reason(cluster.JoinReasons(
-		fmt.Sprintf("the service would run without its data in %s, because it now works in %s", u.Path, directory),
+		fmt.Sprintf("the service would run without its data in %s, because it now %s", data, action),
 		"to keep using that data, undo the change of the data directory", confirm))
 }

@@ -19,7 +19,10 @@ import (
 type listingEngine struct {
 	engine.Engine
 	processes func(*engine.Container) []engine.Process
+	files     func(*engine.Container) []string
 }
+
+func (e listingEngine) WrittenFiles(c *engine.Container) []string { return e.files(c) }
 
 func (e listingEngine) Processes(c *engine.Container) iter.Seq[engine.Process] {
 	return slices.Values(e.processes(c))
@@ -55,6 +58,8 @@ type directoryChange struct {
 	rules      signing.Rules
 	startFirst bool
 	fails      bool
+	// oldFiles and nextFiles are open for writing. The new container opens them after two seconds.
+	oldFiles, nextFiles []string
 }
 
 // deploy runs the old replica a, and then assigns its replacement b.
@@ -69,6 +74,14 @@ func (test directoryChange) deploy(w *world) {
 				return test.entrypoint
 			}
 			return test.next
+		}, func(c *engine.Container) []string {
+			switch {
+			case c.Labels[engine.LabelSpec] == "hash-1":
+				return test.oldFiles
+			case time.Since(c.StartedAt) < 2*time.Second:
+				return nil
+			}
+			return test.nextFiles
 		}}
 	}
 	store := MemoryDeps().DataDirectories
@@ -165,6 +178,43 @@ func TestUpdateMustFindDataDirectory(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestUpdateMustNotMoveDataFile(t *testing.T) {
+	database := []string{"/data/app.db-wal", "/data/app.db", "/tmp/upload"}
+	for name, test := range map[string]directoryChange{
+		"out of the volume": {oldFiles: database, nextFiles: []string{"/app/app.db"}, fails: true},
+		"the same file":     {oldFiles: database, nextFiles: []string{"/data/app.db", "/tmp/app.db"}},
+		"not opened yet":    {oldFiles: database, nextFiles: []string{"/tmp/upload"}},
+		"a log":             {oldFiles: []string{"/data/app.log"}, nextFiles: []string{"/var/log/app.log"}},
+		"a cache":           {oldFiles: []string{"/data/LOCK", "/tmp/cache/LOCK"}, nextFiles: []string{"/tmp/cache/LOCK"}},
+		"confirmed": {
+			oldFiles: database, nextFiles: []string{"/app/app.db"},
+			edit: func(_, is *desired.Service) { is.LeaveData = []string{"/data"} },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, "", func(w *world) {
+				test.edit = withMonitor(test.edit)
+				test.deploy(w)
+				w.advance(directoryTimeout / 2)
+				if !test.fails {
+					w.wantReady("b")
+				} else if r := w.state.get("b"); r.Phase != cluster.Unhealthy || !strings.Contains(r.Reason, "/app/app.db") {
+					t.Errorf("the new replica is %s: %s\n%s", r.Phase, r.Reason, w.log)
+				}
+			})
+		})
+	}
+}
+
+// withMonitor extends an edit, which may be nil, so that the update is monitored for 10 seconds.
+func withMonitor(edit func(was, is *desired.Service)) func(was, is *desired.Service) {
+	return func(was, is *desired.Service) {
+		if is.Update.Monitor = 10 * time.Second; edit != nil {
+			edit(was, is)
+		}
 	}
 }
 

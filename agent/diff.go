@@ -300,11 +300,12 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 		}
 		rep := d.runningReport(r, c)
 		directory := d.directoryChecks[c.ID]
-		if directory.amend(&rep, &r); directory.isPending {
+		if directory.amend(&rep, &r); directory.isPending || directory.isWatching {
 			d.wakeAt(d.now.Add(directoryInterval))
 		}
 		rep.Ports = d.planPortChecks(r, c, rep.Addresses)
-		if directory.hasPassed && rep.NoHealthcheck { // the replica becomes ready, perhaps without a change of its phase
+		becomesReady := directory.hasPassed && rep.NoHealthcheck && r.HealthyAt.IsZero()
+		if becomesReady { // its phase may not change
 			d.plan.reports = append(d.plan.reports, rep)
 		} else if !d.awaitsFirstCheck(r, c) {
 			d.report(r, rep)

@@ -19,6 +19,8 @@ type Risk struct {
 	// Key identifies the risk across revisions.
 	Key     string
 	Choices []RiskChoice
+	// Hides names the volume that the service would get if the repository lacked the mounted folder, or is "".
+	Hides string
 }
 
 // RiskChoice is one way to resolve or accept a risk.
@@ -83,7 +85,8 @@ func (b riskFinder) addf(steps []string, risk Risk, format string, args ...any) 
 // Risks lists the risks of one revision.
 type Risks []Risk
 
-// AddedTo returns the risks that none of the other revisions has. Those revisions may be nil.
+// AddedTo returns the risks that none of the other revisions has. Those revisions may be nil. It omits a folder that
+// hides their data, because hiddenDataProblems refuses that whatever the choice.
 func (rs Risks) AddedTo(others ...*Deployment) Risks {
 	known := map[string]bool{}
 	for _, other := range others {
@@ -91,7 +94,10 @@ func (rs Risks) AddedTo(others ...*Deployment) Risks {
 			known[other.Risks[i].Key] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(rs), func(r Risk) bool { return known[r.Key] })
+	return slices.DeleteFunc(slices.Clone(rs), func(r Risk) bool {
+		isHidden := func(other *Deployment) bool { return other != nil && r.Hides != "" && other.writes(r.Hides) }
+		return known[r.Key] || slices.ContainsFunc(others, isHidden)
+	})
 }
 
 // riskProblems refuses a new revision, which may be nil, for the risks that it adds. A renamed deployment is compared

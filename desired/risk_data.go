@@ -38,10 +38,17 @@ func (b riskFinder) checkRepositoryMount(s *Service, m *Mount) {
 		b.notef(place, lost, source)
 		return
 	}
+	hides := ""
+	if m.Files[0].Path != "" {
+		hides = folderVolume(m.Source)
+	}
 	b.addf(place, Risk{
-		Key: "writable " + s.Name + " " + m.Target,
+		Key: "writable " + s.Name + " " + m.Target, Hides: hides,
 		Choices: []RiskChoice{
-			{Purpose: "forbid writes", Step: "add `:ro`", Edit: MountReadOnly{s.Name, m.Target}, IsDefault: true},
+			{
+				Purpose: "forbid writes", Step: "add `:ro`", Edit: MountReadOnly{s.Name, m.Target},
+				IsDefault: s.DatabaseAt(m) == "",
+			},
 			{
 				Purpose: "accept the loss", Step: "give the service `" + LeaveDataField + ": [" + m.Target + "]`",
 				Edit: LeaveData{s.Name, m.Target},
@@ -78,8 +85,8 @@ func (b riskFinder) checkSeparateCopies(s *Service, v *Volume) {
 	}}
 	if _, server := b.d.DatabaseIn(v); server != s.Name { // two servers would corrupt the files
 		choices = slices.Insert(choices, 0, RiskChoice{
-			Purpose: "share one copy on one node, as Compose does", Step: "set `" + sharedKey + ": true` on the volume",
-			Edit: ShareVolume{v.Name, true}, IsDefault: true,
+			Purpose: "share files such as uploads, but no database, on one node", Step: "set `" + sharedKey + ": true` on the volume",
+			Edit: ShareVolume{v.Name, true},
 		})
 	}
 	b.addf([]string{"services", s.Name, "volumes"}, Risk{

@@ -94,3 +94,18 @@ func TestDatabaseIsNeverShared(t *testing.T) {
 		}
 	}
 }
+
+func TestHiddenDataIsRefusedWithoutChoices(t *testing.T) {
+	running := compileRisky(t, "shop", "volumes: [./uploads:/uploads]", "")
+	next, err := Compile(fstest.MapFS{
+		"compose.yaml":     {Data: []byte("services: {web: {image: web, volumes: [./uploads:/uploads]}}")},
+		"uploads/logo.png": {Data: []byte("logo")},
+	}, "shop", "deployments/shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := Conflicts(map[string]*Deployment{"shop": running}, map[string]*Deployment{"shop": next}, Terms{RefusesRisks: true})
+	if problems := got["shop"]; len(problems) != 1 || problems[0].IsRisk {
+		t.Errorf("got %q", problems)
+	}
+}

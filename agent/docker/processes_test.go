@@ -2,7 +2,9 @@ package docker
 
 import (
 	"bufio"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -41,5 +43,20 @@ func TestProcessesListsDescendants(t *testing.T) {
 	}
 	if got := slices.Collect(new(Engine).Processes(c)); got != nil {
 		t.Errorf("after the exit, the processes are %+v", got)
+	}
+}
+
+func TestWrittenFiles(t *testing.T) {
+	dir := t.TempDir()
+	for name, flag := range map[string]int{"read": os.O_RDONLY, "written": os.O_RDWR} {
+		file, err := os.OpenFile(filepath.Join(dir, name), flag|os.O_CREATE, 0o600)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+	}
+	files := new(Engine).WrittenFiles(&engine.Container{PID: os.Getpid()})
+	if !slices.Contains(files, filepath.Join(dir, "written")) || slices.Contains(files, filepath.Join(dir, "read")) {
+		t.Errorf("the written files are %q", files)
 	}
 }

@@ -63,7 +63,6 @@ func TestPlanNamesData(t *testing.T) {
 	const (
 		shop = "deployments/shop/compose.yaml"
 		web  = "deployments/web/compose.yaml"
-		own  = "shop/db: each of the 2 replicas has separate data (volume data) on its own node; this suits a clustered database, but not a single-instance database"
 	)
 	base := []string{"trust.yaml", strings.Replace(trust1, `"deployments/all/**"`, `"deployments/store/**", "deployments/web/**"`, 1), web, one}
 	for name, test := range map[string]struct {
@@ -76,8 +75,8 @@ func TestPlanNamesData(t *testing.T) {
 			[]string{"use jaco_shop_data on node-1 (~1.5 GiB, in use)"}, nil,
 		},
 		"a second replica": {
-			[]string{shop, database(1, "")}, []string{shop, database(2, "")}, nil,
-			[]string{own, "shop/db: volume data will start empty on node node-3, although it has data on node-1 (~1.5 GiB, in use)"},
+			[]string{shop, database(1, "")}, []string{shop, database(2, "x-jaco-shared: false")}, nil,
+			[]string{"shop/db: volume data will start empty on node node-3, although it has data on node-1 (~1.5 GiB, in use)"},
 		},
 		"a third replica": {
 			[]string{shop, database(2, "")}, []string{shop, database(3, "")}, nil,

@@ -1,11 +1,13 @@
 package adopt
 
 import (
+	"strings"
 	"testing"
 	"testing/fstest"
 
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cutover"
+	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 )
 
 func TestSecondImportKeepsTheFirstScript(t *testing.T) {
@@ -44,5 +46,12 @@ func TestCutoverObstacleIgnoresWording(t *testing.T) {
 		if obstacle := cutoverObstacle(&status.Deployment{Services: []status.Service{c.service}}); (obstacle != "") != c.blocks {
 			t.Errorf("%s: got the obstacle %q", name, obstacle)
 		}
+	}
+}
+
+func TestRepeatedImportCommitsTheEarlierGrantsFirst(t *testing.T) {
+	report := importReport{Result: &stackimport.Result{}, hasEditedTrust: true}
+	if first := report.nextCommands()[0]; !strings.HasSuffix(first, " trust.yaml") {
+		t.Errorf("the first command is %s, so the grants would share a commit with the deployments", first)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/plan"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
@@ -106,6 +107,8 @@ func (f *importFlags) run(cmd *cobra.Command, global *cli.Flags, client *rpc.Cli
 	}
 	result.AddSOPSRules(o.Fleet, secrets.used)
 	report := importReport{Result: result, clone: dir, script: freeScriptName(o.Fleet)}
+	edited, _ := localgit.Output(ctx, dir, "status", "--porcelain", "--", stackimport.TrustFile) // empty outside of a clone
+	report.hasEditedTrust = edited != ""
 	if len(result.Files) > 0 {
 		if err := writeImport(ctx, global, dir, report.script, result); err != nil {
 			return err

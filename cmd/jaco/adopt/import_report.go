@@ -25,6 +25,8 @@ type importReport struct {
 	*stackimport.Result
 	clone  string
 	script string // the name of the cutover's script
+	// hasEditedTrust is set if trust.yaml had uncommitted changes, such as the grants of an earlier import.
+	hasEditedTrust bool
 	// plan is nil if no deployment was written.
 	plan *dryrun.Plan
 }
@@ -180,7 +182,7 @@ func (r *importReport) withoutBackup() summaryList {
 
 // nextCommands returns the commands of docs/start/import.md that follow the import.
 func (r *importReport) nextCommands() (commands []string) {
-	if _, changed := r.Files[stackimport.TrustFile]; changed {
+	if _, changed := r.Files[stackimport.TrustFile]; changed || r.hasEditedTrust {
 		commands = append(commands, `git commit -S -m "Grant privileges to the imported stacks" trust.yaml`)
 	}
 	return append(commands, "git add --all", `git commit -S -m "Import the stacks"`, status.PushCommand, "sh "+r.script)

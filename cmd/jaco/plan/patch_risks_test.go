@@ -31,7 +31,12 @@ func TestPatchAnswersRisks(t *testing.T) {
 			m.Sh(strings.Replace(addRisks, "%s", riskyShop, 1))
 			out, _ := m.Streams("status plan --offline")
 			wantParts(t, out, "compose.yaml:7", ":ro", "x-jaco-leave-data", "x-jaco-shared", "plan --offline --patch")
-			patch, _ := m.ApplyPatch("status plan --offline --patch")
+			m.WantNoPatch("status plan --offline --patch", "7. To share files", "--choose")
+			share := "7"
+			if l.environments != nil {
+				share = "7,15"
+			}
+			patch, _ := m.ApplyPatch("status plan --offline --patch --choose " + share)
 			wantCleanPlan(m)
 			wantParts(t, patch, "./config:/a:ro", "x-jaco-shared: true", "!leave-data")
 			if name == "plain" {
@@ -50,7 +55,7 @@ func TestOnePatchGrantsAndAcceptsRisks(t *testing.T) {
 	wantCleanPlan(m)
 }
 
-// TestStatusPatchAnswersRisks pushes the risks without a plan. If they already run, no choice is the default.
+// TestStatusPatchAnswersRisks pushes the risks without a plan. If they already run, :ro is not the default.
 func TestStatusPatchAnswersRisks(t *testing.T) {
 	m := newPatchTeam(t, patchLayouts["plain"])
 	node := serveReports(m)
@@ -63,7 +68,7 @@ func TestStatusPatchAnswersRisks(t *testing.T) {
 
 	node.report("shop", status.AxisInvalid)
 	wantParts(t, m.Run("", "status shop"), "jaco status shop --patch")
-	patch, notes := m.ApplyPatch("status shop --patch")
+	patch, notes := m.ApplyPatch("status shop --patch --choose 7")
 	if patch != chosen {
 		t.Errorf("the patch for the running revision is\n%s\nbut for the refused revision\n%s", chosen, patch)
 	}

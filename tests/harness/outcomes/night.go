@@ -58,15 +58,15 @@ var outages = []Outage{
 	{
 		name: "unhealthy without visitors", begin: reportPhase("web", cluster.Unhealthy),
 		end:      reportPhase("web", cluster.Healthy),
-		Evidence: "status 503", Within: 45 * time.Second,
+		Evidence: "clients get errors", Within: 45 * time.Second,
 	},
 	{
 		name: "a slow restart", requests: traffic.Counts{Unavailable: 6}, begin: crashWeb, end: (*World).settle,
-		Evidence: "status 503", Within: 45 * time.Second,
+		Evidence: "clients get errors", Within: 45 * time.Second,
 	},
 	{
 		name: "a dead node", begin: setNodeState(cluster.NodeDown), end: setNodeState(cluster.NodeReady),
-		Evidence: "status 503", Within: 45 * time.Second,
+		Evidence: "clients get errors", Within: 45 * time.Second,
 	},
 }
 
