@@ -10,7 +10,7 @@ import (
 
 // riskyWiki has a writable folder from the repository, and replicas with separate copies of a volume.
 func riskyWiki(name, image string) map[string]string {
-	const compose = "services: {wiki: {image: %s, deploy: {replicas: 2}, volumes: [data:/data, ./config:/config]}}\n" +
+	const compose = "services: {web: {image: %s, deploy: {replicas: 2}, volumes: [data:/data, ./config:/config]}}\n" +
 		"volumes: {data: }\n"
 	return map[string]string{
 		"deployments/" + name + "/compose.yaml":    fmt.Sprintf(compose, image),
