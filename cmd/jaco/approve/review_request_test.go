@@ -14,7 +14,7 @@ func TestRefusedRequestPushesNoTag(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--retry":                      "--retry requires a deployment",
 		"shop --restart":               "--restart requires DEPLOYMENT/SERVICE",
-		"shop/web --backup":            "only --restart and --exec take a service",
+		"shop/web --backup":            "only --restart, --exec and --downgrade take a service",
 		"shop --retry --backup":        "only one of",
 		"shop --retry --timeout 1h":    "--timeout requires --exec",
 		"shop/web --exec a|b":          "invalid --exec",

@@ -49,7 +49,7 @@ func leave(m *month) {
 	}
 	d.follow("Collect the data", slices.DeleteFunc(slices.Clone(d.nodes), func(n stage.Member) bool { return n.Name() == kept.Name() }))
 	d.follow("Start Compose", []stage.Member{kept})
-	m.alice.Run("cd ~/srv/proxy && docker compose up -d")
+	m.alice.Run("cd ~/srv/proxy && docker compose -f *.before-jaco up -d")
 	d.checkServedByCompose(kept.Node)
 	d.checkStagingUnderCompose()
 }
