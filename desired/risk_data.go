@@ -85,8 +85,9 @@ func (b riskFinder) checkSeparateCopies(s *Service, v *Volume) {
 	}}
 	if _, server := b.d.DatabaseIn(v); server != s.Name { // two servers would corrupt the files
 		choices = slices.Insert(choices, 0, RiskChoice{
-			Purpose: "share files such as uploads, but no database, on one node", Step: "set `" + sharedKey + ": true` on the volume",
-			Edit: ShareVolume{v.Name, true},
+			Purpose: "share files such as uploads, but no database, on one node",
+			Step:    "set `" + sharedKey + ": true` on the volume",
+			Edit:    ShareVolume{v.Name, true},
 		})
 	}
 	b.addf([]string{"services", s.Name, "volumes"}, Risk{

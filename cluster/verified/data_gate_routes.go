@@ -53,7 +53,8 @@ func (g *routeGate) findOwners() map[string][]cluster.ServiceKey {
 // without its data. A service may return to a route that it had in a recent release.
 func (g *routeGate) check(hold *DataHold, a *Accepted) {
 	for _, r := range a.Desired.Routes {
-		routed, owners := a.Desired.Service(r.Service), g.owners()[r.Key()]
+		routed := a.Desired.Service(r.Service)
+		owners := g.owners()[r.Key()]
 		if routed == nil || slices.Contains(owners, cluster.ServiceKey{Deployment: a.Name, Service: r.Service}) {
 			continue
 		}
@@ -154,7 +155,8 @@ func (g *routeGate) checkTakeover(hold *DataHold, a *Accepted, m match, route st
 // confirmsTakeover reports whether the files of revision a select the data that replaces the data of a switch. A line
 // that the earlier service has too was only copied.
 func (g *routeGate) confirmsTakeover(a *Accepted, s *Switch) bool {
-	old, target := s.match.old.spec, s.From.Target
+	old := s.match.old.spec
+	target := s.From.Target
 	hasOldEntry := old != nil && slices.Contains(old.LeaveData, target)
 	isCopiedEntry := hasOldEntry && hadLeaveData(g.running(a.Name), s.Service, target)
 	if slices.Contains(s.Service.LeaveData, target) && !isCopiedEntry || g.isDisposable(s) {
@@ -171,7 +173,8 @@ func (g *routeGate) confirmsTakeover(a *Accepted, s *Switch) bool {
 // takeoverVerdict describes why a service of revision a may not serve a route after a switch.
 func (g *routeGate) takeoverVerdict(a *Accepted, s *Switch, route string) Verdict {
 	const purpose = "serve it without that data"
-	name, source := s.Service.Name, g.view.DisplayName(s.From.Deployment)+"/"+s.From.Service
+	name := s.Service.Name
+	source := g.view.DisplayName(s.From.Deployment) + "/" + s.From.Service
 	use := Remedy{
 		Purpose: fmt.Sprintf("to use that data, mount %s at %s", s.From.Storage, s.From.Target),
 		Note:    "do that only if this service continues " + source,

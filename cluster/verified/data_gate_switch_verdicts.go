@@ -55,9 +55,11 @@ func (g *DataGate) switchVerdict(a *Accepted, s *Switch) Verdict {
 // undoesMountChange reports whether a switch of revision a returns to the mount of an earlier release, which a later
 // release has left with x-jaco-leave-data. The switch may correct a typo, and the later storage lacks the earlier data.
 func (g *DataGate) undoesMountChange(a *Accepted, s *Switch) bool {
-	target, storage := s.From.Target, s.To
+	target := s.From.Target
+	storage := s.To
 	if s.Mount == nil {
-		target, storage = s.MovedTo, s.From.Storage
+		target = s.MovedTo
+		storage = s.From.Storage
 	}
 	isEarlierMount := func(m DataMount) bool { return m.Target == target && m.Storage == storage }
 	wasLeft := false
