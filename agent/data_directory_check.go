@@ -92,10 +92,13 @@ func (u *directoryUpdate) advance(check directoryCheck, lister engine.ProcessLis
 	if check.hasMovedFile {
 		return check
 	}
+	check = u.search(check, lister.Processes(u.container), now)
+	if !check.hasPassed { // a moved directory describes the fault better than one of its files
+		return check
+	}
 	if file := u.movedFile(lister); file != "" {
 		return directoryCheck{hasMovedFile: true, failure: u.describe(u.File, "writes to "+file)}
 	}
-	check = u.search(check, lister.Processes(u.container), now)
 	isStarting := u.container.Health == engine.HealthNone && now.Sub(u.container.StartedAt) < startupPeriod
 	check.isWatching = isStarting && u.File != ""
 	return check
