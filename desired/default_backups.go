@@ -207,14 +207,15 @@ func (b backupDefaults) set(v *Volume) {
 	b.d.chooseMethod(v)
 }
 
-// isReadable reports whether a volume holds data of the deployment that a node can read. Docker mounts a volume with
-// its own storage only while a container uses it. Like a host path, it counts as data only if a service writes to it.
+// isReadable reports whether a volume holds data of the deployment that a node can read. Like a host path, a volume with
+// its own storage counts as data only if a service writes to it. Docker mounts remote storage only while a container
+// uses it, so a job does not suffice there.
 func (b backupDefaults) isReadable(v *Volume) bool {
-	if path := b.d.BoundPath(v.Name); path != "" && !b.holdsData(path) {
-		return false
-	}
 	if v.Driver == "" && len(v.Options) == 0 {
 		return true
+	}
+	if path := b.d.BoundPath(v.Name); path != "" {
+		return b.holdsData(path) && slices.ContainsFunc(b.d.Services, func(s Service) bool { return v.IsWrittenBy(&s) })
 	}
 	keepsWriting := func(s Service) bool { return !s.Job && v.IsWrittenBy(&s) }
 	return v.Options["type"] != "tmpfs" && slices.ContainsFunc(b.d.Services, keepsWriting)

@@ -67,13 +67,21 @@ func (d *Deployment) HostSource(m *Mount) string {
 // BoundPath returns the host path that a local volume binds with its driver_opts, or "".
 func (d *Deployment) BoundPath(volume string) string {
 	v := d.Volume(volume)
-	if v == nil || v.Driver != "" && v.Driver != "local" || !path.IsAbs(v.Options["device"]) {
+	if v == nil {
 		return ""
 	}
-	if options := strings.Split(v.Options["o"], ","); !slices.Contains(options, "bind") && !slices.Contains(options, "rbind") {
+	return BoundDevice(v.Driver, v.Options)
+}
+
+// BoundDevice returns the host path that a volume with the given driver and options binds, or "".
+func BoundDevice(driver string, options map[string]string) string {
+	if driver != "" && driver != "local" || !path.IsAbs(options["device"]) {
 		return ""
 	}
-	return v.Options["device"]
+	if flags := strings.Split(options["o"], ","); !slices.Contains(flags, "bind") && !slices.Contains(flags, "rbind") {
+		return ""
+	}
+	return options["device"]
 }
 
 // WritesPath reports whether a service of d has write access to a host path, to a path inside it, or to a

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/docker/guard"
 	"github.com/jaco-sh/jaco/agent/docker/request"
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 var _ engine.DirectoryOpener = (*Engine)(nil)
@@ -29,9 +30,16 @@ func (e *Engine) OpenDirectory(ctx context.Context, d engine.HostDirectory) (pat
 	return e.openOnHost(ctx, d)
 }
 
-// openMountedVolume opens the mount point of a volume with a driver or options. The descriptor keeps the files readable
-// if the container stops.
+// openMountedVolume opens the directory that a volume binds, or else the mount point of a volume with a driver or
+// options. The descriptor keeps the files readable if the container stops.
 func (e *Engine) openMountedVolume(ctx context.Context, name string) (path string, release func(), err error) {
+	res, err := e.api().VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+	if err != nil {
+		return "", nil, translate(err)
+	}
+	if device := desired.BoundDevice(res.Volume.Driver, res.Volume.Options); device != "" {
+		return e.openOnHost(ctx, engine.HostDirectory{Path: device})
+	}
 	users, err := e.ListUsers(ctx, []string{name})
 	if err != nil {
 		return "", nil, err
@@ -41,10 +49,6 @@ func (e *Engine) openMountedVolume(ctx context.Context, name string) (path strin
 	}
 	if !slices.ContainsFunc(users, isRunning) {
 		return "", nil, errors.New("its storage is mounted only while a container uses it, and no container does")
-	}
-	res, err := e.api().VolumeInspect(ctx, name, client.VolumeInspectOptions{})
-	if err != nil {
-		return "", nil, translate(err)
 	}
 	if res.Volume.Mountpoint == "" {
 		return "", nil, fmt.Errorf("its driver %s does not expose its files: in x-jaco-backup, add a dump",

@@ -40,14 +40,22 @@ services:
     volumes: ["remote:/data"]
     tmpfs: [/unnamed]
     deploy: {update_config: {monitor: 1s}}
+  report:
+    <<: *service
+    command: [-c, 'echo report > /data/name; : %[1]d']
+    volumes: ["reports:/data"]
+    tmpfs: [/unnamed]
+    deploy: {mode: replicated-job}
 volumes:
   shard: {}
+  reports:
+    driver_opts: {type: none, device: "%[2]s/reports", o: bind}
   remote:
     driver_opts: {type: overlay, device: overlay, o: "lowerdir=%[2]s/lower,upperdir=%[2]s/upper,workdir=%[2]s/work"}
 `
 
-// sevenBackupsTime limits an update that backs up or restores all data of copiesCompose.
-const sevenBackupsTime = 3 * settleTime
+// allBackupsTime limits an update that backs up or restores all data of copiesCompose.
+const allBackupsTime = 3 * settleTime
 
 // TestEveryKindOfData has only a target. An update backs up each replica's copies, and a volume with its own storage.
 // The test then follows the advice of the restore command for each copy.
@@ -59,14 +67,14 @@ func TestEveryKindOfData(t *testing.T) {
 	}
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 2, Transport: stage.HTTP, Images: []rig.Image{image}})
 	dir := t.TempDir()
-	for _, name := range []string{"srv", "lower", "upper", "work"} {
+	for _, name := range []string{"srv", "reports", "lower", "upper", "work"} {
 		c.Check(os.Mkdir(filepath.Join(dir, name), 0o755))
 	}
-	allow(t, c, dir, "bind:"+dir+"/srv", "volume-driver:local")
+	allow(t, c, dir, "bind:"+dir+"/srv", "bind:"+dir+"/reports", "volume-driver:local")
 	deploy := func(compose string) {
 		commit := c.Commit(map[string]string{stage.Path("shop"): compose})
 		c.Push()
-		c.Eventually(sevenBackupsTime, "the rollout", func(st *status.Status) (bool, string) {
+		c.Eventually(allBackupsTime, "the rollout", func(st *status.Status) (bool, string) {
 			d := stage.Deployment(st, "shop")
 			return d != nil && d.Revision == commit, stage.Summary(st)
 		})
@@ -75,10 +83,10 @@ func TestEveryKindOfData(t *testing.T) {
 		deploy(fmt.Sprintf(copiesCompose, release, dir))
 	}
 	var saved []status.Backup
-	c.Eventually(sevenBackupsTime, "the backups", func(st *status.Status) (bool, string) {
+	c.Eventually(allBackupsTime, "the backups", func(st *status.Status) (bool, string) {
 		saved = stage.DataBackups(st)
 		isMissing := func(s status.Backup) bool { return s.State != status.BackupOK || len(updateBackups(&s)) == 0 }
-		isComplete := len(saved) == 7 && !slices.ContainsFunc(saved, isMissing)
+		isComplete := len(saved) == 8 && !slices.ContainsFunc(saved, isMissing)
 		return isComplete && len(st.Unprotected) == 0, fmt.Sprintf("%+v\n%+v", saved, st.Unprotected)
 	})
 	t.Log("\n" + c.Any().Jaco("status", "backups"))
@@ -103,12 +111,16 @@ func TestEveryKindOfData(t *testing.T) {
 		}
 	}
 	c.Any().Jaco("bootstrap", "restore", "volume", "shop/remote", c.Repo.Dir)
+	c.Any().Jaco("bootstrap", "restore", "volume", "shop/reports", c.Repo.Dir)
+	mounts = append(mounts, "reports:/reports:ro")
 	compose := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(c.Repo.Dir, stage.Path("shop")))))
 	reader := "  web: {<<: *service, command: [-c, exec sleep 9999], volumes: [remote:/remote:ro, %s]}\n"
 	compose = strings.Replace(compose, "NAME: remote", "NAME: not-restored", 1)
+	compose = strings.Replace(compose, "echo report > /data/name", "true", 1)
 	compose = strings.Replace(compose, "\nservices:\n", "\nservices:\n"+fmt.Sprintf(reader, strings.Join(mounts, ", ")), 1)
 	deploy(compose + strings.Join(volumes, ""))
 	want["remote"] = "remote"
+	want["reports"] = "report"
 	root := filepath.Dir((&backups{Cluster: c}).path(t))
 	for name, text := range want {
 		if got, err := os.ReadFile(filepath.Join(root, name, "name")); string(got) != text+"\n" {
