@@ -32,6 +32,8 @@ type Snapshot interface {
 	protection.Snapshot
 	// Index returns the raft index of the last applied entry.
 	Index() uint64
+	// Nodes lists the cluster's members.
+	Nodes() []cluster.Node
 	// MovesTo lists the services that have a replica moving to a node.
 	MovesTo(node string) []cluster.Service
 	// DeploymentStatusesVersion identifies the result of DeploymentStatuses. Zero means unknown.

@@ -117,8 +117,11 @@ func (s fakeSnapshot) Backup(deployment, volume string) (cluster.Backup, bool) {
 	b, found := s.backups[cluster.DataName{Deployment: deployment, Volume: volume}]
 	return b, found
 }
-func (s fakeSnapshot) Backups() []cluster.Backup               { return slices.Collect(maps.Values(s.backups)) }
-func (s fakeSnapshot) Meta() *cluster.Meta                     { return s.meta }
+func (s fakeSnapshot) Backups() []cluster.Backup { return slices.Collect(maps.Values(s.backups)) }
+func (s fakeSnapshot) Meta() *cluster.Meta       { return s.meta }
+func (s fakeSnapshot) Nodes() []cluster.Node {
+	return []cluster.Node{{Name: "node-1"}, {Name: "node-2"}}
+}
 func (s fakeSnapshot) HasInventory(string) bool                { return s.told }
 func (s fakeSnapshot) HadCommit(id signing.Hash) (bool, error) { return !s.forgotten[id], nil }
 func (s fakeSnapshot) TagRequest(id cluster.RunID) (cluster.TagRequest, bool) {

@@ -224,6 +224,7 @@ func (l *loop) gatherInput(now time.Time) (*input, Snapshot) {
 	if in.view == nil {
 		return in, snapshot
 	}
+	in.isRemoved = in.view.Removes(in.node, snapshot.Nodes())
 	if l.statuses.view != in.view {
 		l.lastConverged.update(in.view, in.deployments, func(s cluster.DeploymentStatus) bool { return l.isRequested(snapshot, in.view, s) })
 		l.statuses.setView(in.view)

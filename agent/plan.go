@@ -65,6 +65,8 @@ type input struct {
 	memory  map[string]memory // by action key
 	health  healthHistory
 	alone   bool // see Isolation
+	// isRemoved is set if the view removes this node. The cluster may already run its replicas elsewhere.
+	isRemoved bool
 	// exitsWithEngine is set if the containers stop with the engine, because it has no live-restore.
 	exitsWithEngine bool
 	// recoveredAt is when the cluster was last recovered or restored, or zero.

@@ -58,7 +58,7 @@ func (d *differ) rank(r cluster.Replica) int {
 // mayStart reports whether this node may start r now. It rejects r if r will never be allowed to
 // start.
 func (d *differ) mayStart(r cluster.Replica) bool {
-	if d.view == nil {
+	if d.view == nil || d.isRemoved {
 		return false
 	}
 	s, _ := specOf(d.view, r)

@@ -63,6 +63,7 @@ func (s liveSnapshot) VolumesOnNode(string) []cluster.Volume           { return 
 func (s liveSnapshot) Volumes() []cluster.Volume                       { return nil }
 func (s liveSnapshot) Backup(string, string) (cluster.Backup, bool)    { return cluster.Backup{}, false }
 func (s liveSnapshot) Meta() *cluster.Meta                             { return nil }
+func (s liveSnapshot) Nodes() []cluster.Node                           { return nil }
 func (s liveSnapshot) HasInventory(string) bool                        { return true }
 func (s liveSnapshot) UnnamedElsewhere(cluster.Replica, string) string { return "" }
 func (s liveSnapshot) HadCommit(signing.Hash) (bool, error)            { return true, nil }
