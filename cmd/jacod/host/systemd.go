@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"strings"
 )
 
@@ -42,14 +41,4 @@ func NotifyEnd(ctx context.Context) error {
 		return nil
 	}
 	return Notify(context.WithoutCancel(ctx), "STOPPING=1")
-}
-
-// MachineStops reports whether systemd is shutting down the whole machine, and not just this
-// service. It returns false under other init systems.
-func MachineStops(ctx context.Context) bool {
-	if os.Getenv("NOTIFY_SOCKET") == "" {
-		return false
-	}
-	out, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // exits non-zero in every state except "running"
-	return strings.TrimSpace(string(out)) == "stopping"
 }
