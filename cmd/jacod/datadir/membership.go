@@ -156,6 +156,8 @@ type Recovery struct {
 	// Restored is the time of the backup from which the log was restored, or zero if it was not
 	// restored.
 	Restored time.Time `json:"restored,omitzero"`
+	// RevokesTokens is set if the operator has selected an earlier backup, which may lack a revocation.
+	RevokesTokens bool `json:"revokes_tokens,omitempty"`
 	// Passwords holds the passwords of the restore's target file, encrypted to this node. It is cleared
 	// once the raft log has them.
 	Passwords []byte `json:"passwords,omitempty"`

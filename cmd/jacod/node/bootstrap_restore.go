@@ -29,6 +29,7 @@ type restoreJob struct {
 	operator  string
 	passwords []string  // from the target file
 	notes     *[]string // preflight warnings, set by runRestore
+	isEarlier bool      // the operator has limited the time of the backup
 }
 
 // Restore implements rpc.Initializer.
@@ -80,10 +81,16 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 			return err
 		}
 		result = &rpc.RestoreResult{Backup: backups.Own.ID, Lines: slices.Concat(state.describe(record), skipped, backups.Notes)}
+		job := restoreJob{
+			directory: directory, about: state.about, operator: operator, passwords: found.TargetPasswords, notes: &notes,
+			isEarlier: !request.Before.IsZero(),
+		}
+		if job.isEarlier {
+			result.Lines = append(result.Lines, "All tokens will be revoked, because this backup may lack a later revocation.")
+		}
 		if !request.Confirmed {
 			return nil
 		}
-		job := restoreJob{directory: directory, about: state.about, operator: operator, passwords: found.TargetPasswords, notes: &notes}
 		return d.submit(ctx, func(ctx context.Context) (func() error, error) {
 			return func() error { return errReopen }, d.runRestore(ctx, job)
 		})
@@ -187,6 +194,7 @@ func (d *Node) restoreOrder(job *restoreJob, before []rpc.MemberKey) *datadir.Re
 	node := job.about.Member.Node
 	plan := consensus.Restored(consensus.Server{Name: node, Address: d.address}, job.about.Log, d.clock())
 	order := &datadir.Recovery{Epoch: plan.Epoch, Term: plan.Term, Log: plan.Log, Time: d.clock().UTC(), Operator: job.operator, Restored: job.about.Time}
+	order.RevokesTokens = job.isEarlier
 	for _, peer := range before {
 		if peer.Name == node {
 			order.Servers = []rpc.MemberKey{{Name: node, Address: d.address, Key: peer.Key}}

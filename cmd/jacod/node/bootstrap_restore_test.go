@@ -225,6 +225,28 @@ func TestRestoreInvalidatesJoinTokens(t *testing.T) {
 	}
 }
 
+// An earlier backup may have a token that was revoked later.
+func TestRestoreOfEarlierBackupRevokesTokens(t *testing.T) {
+	n, target, _ := backedUpAfter(t, func(n *testNode) {
+		rig.Must[*rpc.IssuedToken](t)(n.client.IssueToken(t.Context(), cluster.TokenRead, time.Hour))
+	})
+	n.stop(t)
+	for want, before := range map[cluster.TokenState]time.Time{
+		cluster.TokenActive:  {},
+		cluster.TokenRevoked: time.Now(),
+	} {
+		restored := newTestNode(t)
+		restored.start(t)
+		_, err := restored.client.Restore(t.Context(), &rpc.RestoreRequest{Target: target, Before: before, Confirmed: true})
+		check(t, err)
+		tokens := restored.daemon.member.Load().state.Read().Tokens()
+		if len(tokens) != 1 || tokens[0].State(time.Now()) != want {
+			t.Errorf("before %s: got %+v, want one token in state %s", before, tokens, want)
+		}
+		restored.stop(t)
+	}
+}
+
 // backedUpAfter is like backedUp, but calls prepare before the backup is made.
 func backedUpAfter(t *testing.T, prepare func(*testNode), environments ...string) (n *testNode, target []byte, anchor string) {
 	t.Helper()

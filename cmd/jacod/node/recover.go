@@ -275,6 +275,11 @@ func (r *recovery) record(ctx context.Context) error {
 			return fmt.Errorf("store the passwords of the backup target: %w", err)
 		}
 	}
+	if order.RevokesTokens {
+		if err := r.revokeTokens(ctx, order); err != nil {
+			return err
+		}
+	}
 	lost := r.lostMembers(order)
 	if err := r.recordRecovered(ctx, order, lost); err != nil {
 		return err
@@ -294,6 +299,20 @@ func (r *recovery) record(ctx context.Context) error {
 		done.Recorded, done.Passwords = true, nil
 		saved.Recovery = &done
 	})
+}
+
+// revokeTokens revokes the tokens that were active at the time of a recovery.
+func (r *recovery) revokeTokens(ctx context.Context, order *datadir.Recovery) error {
+	for _, token := range r.state.Read().Tokens() {
+		if token.State(order.Time) != cluster.TokenActive {
+			continue
+		}
+		command := &cluster.RevokeToken{ID: token.ID, Name: token.DisplayName(), Reason: "an earlier backup was restored"}
+		if err := r.raftLog.ProposeAsLeader(ctx, command); err != nil {
+			return fmt.Errorf("revoke token %s: %w", token.DisplayName(), err)
+		}
+	}
+	return nil
 }
 
 // recordAddress updates this node's address in the member table. After a restore, the node may be
