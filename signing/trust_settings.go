@@ -29,9 +29,11 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 			}
 		}
 	}
+	r.trust.RestrictsMetadata = true
+	r.trust.NamesInEnvironment = true
 	choices := []struct {
-		name, other string // other is the value that is not the default
-		to          *bool
+		name, on string // on is the value that sets the field
+		to       *bool
 	}{
 		{"cloud_metadata", "restricted", &r.trust.RestrictsMetadata},
 		{"history", "first-parent", &r.trust.FirstParent},
@@ -69,7 +71,7 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 			if err != nil {
 				return err
 			}
-			*c.to = value == c.other
+			*c.to = value == c.on
 		}
 	}
 	if err := r.clusterKeys(top["cluster_keys"]); err != nil {

@@ -25,11 +25,13 @@ func TestMetadataRestriction(t *testing.T) {
 			t.Errorf("%s: the revision has changed: %+v", when, shop)
 		}
 	}
-	want("an existing policy", false, false)
-	const line = "cloud_metadata: restricted\n"
-	b.claim(b.commitTrust(2, line), nil)
-	want("one signed line", true, false)
-	b.claim(b.commitTrust(3, line+"allow: [{deployment: shop, privileges: [cloud-metadata]}]\n"), nil)
+	want("a policy without the field", true, false)
+	if !b.View().NamesInEnvironment {
+		t.Error("without service_names, names leave their environment")
+	}
+	b.claim(b.commitTrust(2, "cloud_metadata: open\n"), nil)
+	want("one signed line", false, false)
+	b.claim(b.commitTrust(3, "allow: [{deployment: shop, privileges: [cloud-metadata]}]\n"), nil)
 	want("granted", true, true)
 	b.claim(b.commit(b.mallory, map[string]string{"trust.yaml": strings.Replace(trustText, "version: 1", "version: 4", 1)}), nil)
 	want("removed without a root signer", true, true)

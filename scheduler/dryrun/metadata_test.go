@@ -10,7 +10,7 @@ func TestPlanNamesLostMetadataAccess(t *testing.T) {
 		shop, blog = "deployments/shop/compose.yaml", "deployments/blog/compose.yaml"
 		owner      = "networks: {default: {name: front}}\n"
 		guest      = "networks: {default: {external: true, name: front}}\n"
-		open       = ""
+		open       = "cloud_metadata: open\n"
 		restricted = "cloud_metadata: restricted\n"
 		grant      = ", cloud-metadata"
 		lacks      = " will lose access to the cloud's metadata service"
