@@ -21,6 +21,8 @@ type OIDC struct {
 	Scopes []string `json:"scopes,omitempty"`
 	// GroupsClaim is the claim that lists a user's groups.
 	GroupsClaim string `json:"groups_claim"`
+	// PersonalAccounts lists the addresses that may log in with a Google account that no organization manages.
+	PersonalAccounts []string `json:"personal_accounts,omitempty"`
 }
 
 // OIDCRule selects the users that a login admits. A user must match at least one entry of either
@@ -85,6 +87,7 @@ func readOIDC(v *value, name string, rep *report) (o *OIDC, access DashboardAcce
 		"client_secret":     func(e entry, name string) { o.ClientSecret = readSecret(e.value, name, rep) },
 		"scopes":            func(e entry, name string) { o.Scopes = readOIDCList(e.value, name, rep, readScope) },
 		"groups_claim":      func(e entry, name string) { o.GroupsClaim = readOIDCText(e.value, name, rep) },
+		"personal_accounts": func(e entry, name string) { o.PersonalAccounts = readOIDCList(e.value, name, rep, readEmailPattern) },
 		"dashboard_users":   func(e entry, name string) { access.Users = readOIDCRule(e.value, name, rep) },
 		"dashboard_readers": func(e entry, name string) { access.Readers = readDashboardReaders(e.value, name, rep) },
 	})

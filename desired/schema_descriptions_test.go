@@ -76,6 +76,7 @@ var clusterDescriptions = map[string]string{
 	"oidc.dashboard_users":                 "The users who may log in to a dashboard with login: oidc. Set groups, emails or both.",
 	"oidc.dashboard_users.emails":          "The verified email addresses that may log in. *@example.com matches a whole domain.",
 	"oidc.dashboard_users.groups":          "The groups whose members may log in.",
+	"oidc.personal_accounts":               "The addresses that may log in with a personal Google account. Gmail addresses need no entry.",
 	"oidc.groups_claim":                    "The claim that lists a user's groups. The default is groups.",
 	"oidc.issuer":                          "The issuer's https URL, exactly as in its discovery document.",
 	"oidc.scopes":                          "The scopes to request in addition to openid. The default is email and profile, and groups if the issuer lists it.",

@@ -29,7 +29,8 @@ func (g fakeGoogle) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func newGoogleNode(t *testing.T) *node {
 	c := newCluster(t)
-	c.settings.Issuer, c.rule = googleIssuer, desired.OIDCRule{Emails: []string{"*@example.com", "*@gmail.com", "guest@example.com"}}
+	c.settings.Issuer, c.rule = googleIssuer, desired.OIDCRule{Emails: []string{"*@example.com", "*@gmail.com", "guest@example.com", "ex@example.org"}}
+	c.settings.PersonalAccounts = []string{"guest@example.com", "stranger@example.net"}
 	n := c.newNode(nil)
 	n.http.Transport = fakeGoogle{next: n.http.Transport, discovery: fmt.Sprintf(`{"issuer": %q, "authorization_endpoint": %q, "token_endpoint": %q, "jwks_uri": %q}`,
 		googleIssuer, c.issuer.AuthorizationEndpoint(), c.issuer.TokenEndpoint(), c.issuer.JWKSEndpoint())}
@@ -48,6 +49,9 @@ func TestGooglePersonalAccountWithCompanyAddress(t *testing.T) {
 		{"ada@example.com", "example.com", 200},
 		{"former+x@example.com", "", 403},
 		{"guest@example.com", "", 200},
+		{"ex@example.org", "example.org", 200},
+		{"ex@example.org", "", 403},
+		{"stranger@example.net", "", 403},
 		{"kim@gmail.com", "", 200},
 	} {
 		token := jwt.MapClaims{"iss": googleIssuer, "email": test.email, "email_verified": true}
@@ -56,17 +60,4 @@ func TestGooglePersonalAccountWithCompanyAddress(t *testing.T) {
 		}
 		wantStatus(t, test.email, n.newBrowser().logIn(issuer.User{Subject: "1", Token: token}), test.status)
 	}
-}
-
-// Older versions did not keep the claim hd, so their sessions must be renewed and not refused.
-func TestGoogleSessionOfOlderVersion(t *testing.T) {
-	n := newGoogleNode(t)
-	old := session{User: User{Subject: "1", Email: "ada@example.com"}, Expires: n.options.Now().Add(sessionLifetime).Unix()}
-	cookie := SessionCookie + "=" + seal(n.current().credentials, "app.example", old)
-	get := func() response {
-		return n.newBrowser().send(http.MethodGet, site+"/", "Cookie", cookie, "Accept", "text/html", "Sec-Fetch-Mode", "navigate")
-	}
-	wantStatus(t, "a domain entry", get(), http.StatusFound)
-	n.cluster.rule.Emails = []string{"ada@example.com"}
-	wantStatus(t, "an address entry", get(), http.StatusOK)
 }

@@ -31,9 +31,7 @@ type session struct {
 	// Filter is set if the user's groups did not fit in the cookie. It is the digest of the
 	// Domain.Groups to which they were reduced.
 	Filter string `json:"f,omitempty"`
-	// KnowsHostedDomain is false in cookies from versions that did not keep User.HostedDomain.
-	KnowsHostedDomain bool `json:"k,omitempty"`
-	Gap               gap  `json:"m,omitempty"`
+	Gap    gap    `json:"m,omitempty"`
 }
 
 func (session) purpose() string { return "session" }
@@ -46,7 +44,7 @@ func (d Domain) groupsDigest() string {
 // newSession returns the value of a user's session cookie. It returns false if the value is too
 // large even without the groups that no rule of the domain names.
 func (c *credentials) newSession(user claims, domain Domain, now time.Time) (string, bool) {
-	s := session{User: user.User, Gap: user.gap, Expires: now.Add(sessionLifetime).Unix(), KnowsHostedDomain: true}
+	s := session{User: user.User, Gap: user.gap, Expires: now.Add(sessionLifetime).Unix()}
 	value := seal(c, domain.Name, s)
 	if len(value) > maxCookie {
 		s.Filter = domain.groupsDigest()
@@ -75,13 +73,11 @@ func (c *Client) Authenticate(w http.ResponseWriter, r *Request, auth *desired.R
 	}
 	found, loggedIn := s.credentials.sessionOf(r, c.options.Now())
 	admitted := loggedIn && rule.Admits(found.Email, found.Groups)
-	personal := admitted && isPersonalGoogleAccount(s.settings, found.User) && !withoutDomains(rule).Admits(found.Email, found.Groups)
 	switch {
-	case personal && !found.KnowsHostedDomain:
-		c.startLogin(w, r, &s)
-	case personal:
+	case admitted && isUnlistedPersonalAccount(s.settings, found.User):
 		servePage(w, http.StatusForbidden, page{Title: "Access denied", Logout: true, Text: "You are logged in as " + found.Email +
-			", which is a personal Google account. Log out, and use an account that your organization manages."})
+			", which is a personal Google account. Log out, and use an account that your organization manages. " +
+			"An administrator can also add the address to oidc.personal_accounts in cluster.yaml."})
 	case admitted && (r.isReadOnly() || !r.isCrossOrigin() || auth.CORS.Allows(r.http.Header.Get("Origin"))):
 		return found.User, true
 	case admitted:

@@ -33,7 +33,7 @@ backup:
         key: "-----BEGIN AGE ENCRYPTED FILE-----"
         host_key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILnD073/LaAZGfGollySDp+0KxgKGpTLRmdpbBSpb/Q6
 oidc: {issuer: "https://id.example.com", client_id: jaco, client_secret: oidc, scopes: [email, roles], groups_claim: roles, dashboard_users: {groups: [ops], emails: ["*@example.com"]},
-  dashboard_readers: [{groups: [qa], emails: [qa@example.com], deployments: ["*@staging"], logs: true}]}
+  personal_accounts: [guest@example.org], dashboard_readers: [{groups: [qa], emails: [qa@example.com], deployments: ["*@staging"], logs: true}]}
 ingress:
   webhook_secret: webhook
   acme: {ca: "https://ca.example.com/acme/directory", eab: {key_id: kid-1, mac_key: acme-mac}}
