@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -25,17 +26,31 @@ var loginCookieName = lazyRegexp(`^[\w.-]{1,200}\*?$`)
 // LoginCookies is the section ingress.login_cookies.
 type LoginCookies []LoginCookie
 
-// Hides reports whether a cookie must be removed from a request to a service.
-func (list LoginCookies) Hides(name, deployment, service string) (hidden bool) {
+// Hides reports whether a cookie must be removed from a request to a service, and whether the list has that cookie.
+func (list LoginCookies) Hides(name, deployment, service string) (hidden, isListed bool) {
 	for _, c := range list {
 		if prefix, anySuffix := strings.CutSuffix(c.Name, "*"); name == prefix || anySuffix && strings.HasPrefix(name, prefix) {
 			if slices.Contains(c.Services, service+"."+deployment) {
-				return false
+				return false, true
 			}
-			hidden = true
+			isListed = true
 		}
 	}
-	return hidden
+	return isListed, isListed
+}
+
+// IsKnownLoginCookie reports whether a cookie has the default name of a session of Authelia or oauth2-proxy. The latter
+// splits a large session into numbered cookies.
+func IsKnownLoginCookie(name string) bool {
+	name = strings.TrimPrefix(name, "__Secure-")
+	return strings.HasPrefix(name, "authelia_session") || strings.HasPrefix(name, "_oauth2_proxy")
+}
+
+// RunsKnownAuthService reports whether a service of d has an image of Authelia or oauth2-proxy.
+func (d *Deployment) RunsKnownAuthService() bool {
+	return slices.ContainsFunc(d.Services, func(s Service) bool {
+		return slices.Contains([]string{"authelia", "oauth2-proxy"}, path.Base(ImageRepository(s.Container.Image)))
+	})
 }
 
 func readLoginCookies(v *value, name string, rep *report) (list LoginCookies) {

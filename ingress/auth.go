@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/ingress/cookies"
 )
 
 // authenticator is one login method. The Server has one authenticator per method, for all routes.
@@ -116,11 +115,4 @@ func isAllowedPreflight(r *http.Request, rule *desired.CORSRule) bool {
 		}
 	}
 	return true
-}
-
-// hideLoginCookies removes the login cookies that a service may not receive from a request to that service.
-func (s *Server) hideLoginCookies(header http.Header, deployment, service string) {
-	if list := s.table.Load().loginCookies; len(list) > 0 {
-		cookies.Remove(header, func(name, _ string) bool { return list.Hides(name, deployment, service) })
-	}
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // table is an immutable routing table for HTTP requests and TCP connections.
@@ -32,7 +31,7 @@ type table struct {
 	proxies   []netip.Prefix // trusted proxies
 	balancers []netip.Prefix // senders of the PROXY protocol
 
-	loginCookies desired.LoginCookies
+	loginCookies loginCookies
 }
 
 // node is one path segment in a host's routing trie.
@@ -84,7 +83,7 @@ func newTable(config Config, before *table, known map[backendKey]*backend, now t
 		wildcards: map[string]*node{},
 		streams:   make(map[uint16]*stream, len(config.Streams)),
 		cluster:   config.Cluster, addresses: config.Addresses, proxies: config.TrustedProxies,
-		balancers: config.ProxyProtocolFrom, loginCookies: config.LoginCookies,
+		balancers: config.ProxyProtocolFrom, loginCookies: loginCookies{config.LoginCookies, config.AuthDeployments},
 		generation: before.generation + 1, routes: make([]*route, 0, len(config.Routes)), oidcDomains: oidcDomainsOf(config.Routes),
 	}
 	nodes := make([]node, len(config.Routes)) // one allocation for all hosts

@@ -33,12 +33,14 @@ type Cache struct {
 
 // viewSummary holds the data that depends only on the running view.
 type viewSummary struct {
-	source        *verified.View
-	names         []string // the deployments, sorted
-	declared      verified.Networks
-	hasRoutes     bool
-	certificates  []Certificate
-	passwordFiles []PasswordFile
+	source          *verified.View
+	names           []string // the deployments, sorted
+	declared        verified.Networks
+	hasRoutes       bool
+	certificates    []Certificate
+	passwordFiles   []PasswordFile
+	serviceNames    map[string][]string
+	authDeployments []string
 
 	// The running view depends only on these two inputs, unless a revision may be held.
 	accepted *verified.View
@@ -56,6 +58,7 @@ func (c *viewSummary) update(s *cluster.Snapshot, accepted *verified.View) {
 		*c = viewSummary{
 			source: v, names: slices.Sorted(maps.Keys(v.Deployments)), declared: v.NetworksAfter(c.source, c.declared),
 			hasRoutes: hasRoutes(v), certificates: RouteCertificates(v), passwordFiles: PasswordFiles(v),
+			serviceNames: serviceNames(v), authDeployments: authDeployments(v),
 		}
 	}
 	c.accepted = accepted

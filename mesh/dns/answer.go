@@ -72,7 +72,11 @@ func (s *Server) answer(ctx context.Context, a incomingQuery) *dns.Msg {
 		reply.Rcode = dns.RcodeSuccess
 		answered = s.answerLocally(reply, c, name, a.source)
 	}
-	if !answered {
+	switch {
+	case answered:
+	case t.isPrivate(c, name):
+		reply.Authoritative = true
+	default:
 		s.forward(ctx, reply, t, c, a)
 	}
 	return reply

@@ -9,8 +9,7 @@
 //     gets its own address too.
 //   - Answers come from an immutable table behind an atomic pointer, so they never wait for a lock
 //     or for another client.
-//   - A name that the client cannot see is forwarded like any external name, even if it exists on
-//     another network.
+//   - The name of a service that the client cannot see gets an empty answer, and is not forwarded.
 //   - Nothing is forwarded for a client that is only on internal networks, because DNS queries can
 //     carry data out of the cluster.
 //
@@ -57,6 +56,8 @@ type Config struct {
 	Metrics netip.Addr
 	// Counterparts redirects names such as db.shop for the clients in further environments.
 	Counterparts []Counterpart
+	// ServiceNames lists the services of the whole cluster by deployment, in lower case. The server retains the map.
+	ServiceNames map[string][]string
 }
 
 // Counterpart is the deployment that clients in an environment mean by the name of a folder.

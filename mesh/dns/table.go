@@ -19,6 +19,7 @@ type table struct {
 	marks     marks
 	// counterparts holds Config.Counterparts, by environment and folder.
 	counterparts map[string]map[string]string
+	serviceNames map[string][]string // see Config.ServiceNames
 	// replaced is closed when a newer table replaces this one.
 	replaced chan struct{}
 }
@@ -96,6 +97,7 @@ func newTable(c Config, earlier marks, now time.Time) *table {
 		metrics:   c.Metrics,
 		replaced:  make(chan struct{}),
 	}
+	t.serviceNames = c.ServiceNames
 	marking := newMarker(earlier, now)
 	t.marks = marking.marks
 	for _, l := range c.Listeners {

@@ -185,11 +185,11 @@ func answers(f *trial) {
 			{"web", dns.TypeAAAA, dns.RcodeSuccess, nil},
 			{"empty", dns.TypeA, dns.RcodeSuccess, nil},
 			{"empty.shop", dns.TypeAAAA, dns.RcodeSuccess, nil},
-			// The client is not on these services' networks, or the name does not exist. The
-			// upstream resolver returns NXDOMAIN for all of them.
-			{"hidden", dns.TypeA, dns.RcodeNameError, nil},
-			{"hidden.shop", dns.TypeA, dns.RcodeNameError, nil},
-			{"away.other", dns.TypeA, dns.RcodeNameError, nil},
+			// The client is not on these services' networks.
+			{"hidden", dns.TypeA, dns.RcodeSuccess, nil},
+			{"hidden.shop", dns.TypeA, dns.RcodeSuccess, nil},
+			{"away.other", dns.TypeA, dns.RcodeSuccess, nil},
+			// The upstream resolver returns NXDOMAIN for this name.
 			{"nobody", dns.TypeA, dns.RcodeNameError, nil},
 		} {
 			for _, network := range []string{"udp", "tcp"} {

@@ -1,0 +1,37 @@
+package ingress
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+func TestKnownLoginCookiesAreHiddenByDefault(t *testing.T) {
+	const all = "authelia_session=a; cart=b; _oauth2_proxy_1=c"
+	w := start(t, nil)
+	echo := replica(t, "echo", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Header.Get("Cookie"))
+	}))
+	blog := plain("blog.example", "/", echo)
+	blog.Deployment = "blog"
+	routes := []Route{plain("login.example", "/", echo), blog}
+	listed := desired.LoginCookies{{Name: "authelia_session", Services: []string{blog.Service + ".blog"}}}
+	for _, test := range []struct {
+		config          Config
+		wantLogin, want string
+	}{
+		{Config{}, all, all},
+		{Config{AuthDeployments: []string{"shop"}}, all, "cart=b"},
+		{Config{AuthDeployments: []string{"shop"}, LoginCookies: listed}, "cart=b; _oauth2_proxy_1=c", "authelia_session=a; cart=b"},
+	} {
+		test.config.Routes = routes
+		w.set(test.config)
+		for host, want := range map[string]string{"login.example": test.wantLogin, "blog.example": test.want} {
+			if got := w.get(host, "/", sending("Cookie", all)); got.body != want {
+				t.Errorf("with %v and %v, %s gets %q, want %q", test.config.AuthDeployments, test.config.LoginCookies, host, got.body, want)
+			}
+		}
+	}
+}
