@@ -4,13 +4,17 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // retire stops a service that was removed, and drops the service's record once its last replica has
-// ended. A running migration finishes first, and so do the removed services that may depend on s.
+// ended. A running migration finishes first, and so do the removed services that may depend on s. An auth service
+// runs while routes use it.
 func (p *pass) retire(s *service) {
 	witness, needed := p.rollbacks.rollbackCause(s), p.services.hasStoppingDependent(s, p.nodes)
 	needed = needed || p.holds.awaitsSuccessor(s.key)
+	allReplicas := func() []cluster.Replica { return p.services.replicasOf(s.key.Deployment) }
+	needed = needed || verified.NeedsAuthService(s.key.Service, p.in.View.Deployments[s.key.Deployment], allReplicas)
 	replicas := slices.DeleteFunc(slices.Clone(s.replicas), func(r *cluster.Replica) bool {
 		return needed && r.Phase.Live() || r == witness || p.rollbacks.retainsRun(s, r) || p.migrations.migrationWait(r) != ""
 	})
@@ -20,6 +24,16 @@ func (p *pass) retire(s *service) {
 	p.out.plan.DropService = append(p.out.plan.DropService, s.key)
 	p.out.dependOnService(s)
 	p.out.addDecision(Decision{Action: ActionDrop, Deployment: s.key.Deployment, Service: s.key.Service, Why: "the removed service has no replicas left"})
+}
+
+// replicasOf returns copies of a deployment's replicas.
+func (ss *serviceSet) replicasOf(deployment string) (replicas []cluster.Replica) {
+	for _, s := range ss.of(deployment) {
+		for _, r := range s.replicas {
+			replicas = append(replicas, *r)
+		}
+	}
+	return replicas
 }
 
 // hasStoppingDependent reports whether a removed service that starts later than s still runs. Like docker

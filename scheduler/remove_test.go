@@ -32,3 +32,30 @@ func TestRemovedServicesStopInReverseOrder(t *testing.T) {
 		t.Errorf("the services stopped in the order %q", order)
 	}
 }
+
+func TestRemovedAuthServiceOutlastsTheOldReplicas(t *testing.T) {
+	m := newSim(t, "n1", "n2")
+	m.accept("shop", svc("sso", "v1", 1), svc("web", "v1", 2))
+	login := &desired.RouteAuth{Forward: &desired.ForwardAuth{Service: "sso"}}
+	m.view.Deployments["shop"].Desired.Routes = []desired.Route{{Domain: "a.x", Path: "/", Service: "web", Auth: login}}
+	m.settled(t)
+	oldSpec := m.view.Deployments["shop"].Desired.Service("web").SpecHash
+	m.accept("shop", svc("web", "v2", 2))
+	m.view.Deployments["shop"].Desired.Routes = []desired.Route{{Domain: "a.x", Path: "/", Service: "web"}}
+	var oldServes, ssoRuns bool
+	for range 60 {
+		m.round()
+		oldServes = false
+		ssoRuns = false
+		for _, r := range m.replicas {
+			oldServes = oldServes || r.Service == "web" && r.SpecHash == oldSpec && !r.Phase.Final()
+			ssoRuns = ssoRuns || r.Service == "sso" && !r.Stop && !r.Phase.Final()
+		}
+		if oldServes && !ssoRuns {
+			t.Fatal("the auth service stops before the old replicas")
+		}
+	}
+	if oldServes || ssoRuns {
+		t.Errorf("after the rollout, an old replica runs: %t, and the auth service runs: %t", oldServes, ssoRuns)
+	}
+}

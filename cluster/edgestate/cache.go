@@ -42,16 +42,17 @@ type viewSummary struct {
 	serviceNames    map[string][]string
 	authDeployments []string
 
-	// The running view depends only on these two inputs, unless a revision may be held.
-	accepted *verified.View
-	statuses cluster.Version
-	mayHold  bool
+	// The running view depends only on these two inputs, unless readsMore is set. That is so while a revision may be
+	// held, or replicas of several revisions may serve a restricted route.
+	accepted  *verified.View
+	statuses  cluster.Version
+	readsMore bool
 }
 
 // update makes the summary match the running view of a snapshot.
 func (c *viewSummary) update(s *cluster.Snapshot, accepted *verified.View) {
 	statuses := s.DeploymentStatusesVersion()
-	if accepted == c.accepted && statuses == c.statuses && !c.mayHold {
+	if accepted == c.accepted && statuses == c.statuses && !c.readsMore {
 		return
 	}
 	if v := verified.RunningView(s, accepted); !reflect.DeepEqual(v, c.source) { // DeepEqual skips identical pointers
@@ -63,7 +64,7 @@ func (c *viewSummary) update(s *cluster.Snapshot, accepted *verified.View) {
 	}
 	c.accepted = accepted
 	c.statuses = statuses
-	c.mayHold = accepted.MayAwaitBackup(s.DeploymentStatus)
+	c.readsMore = accepted.MayAwaitBackup(s.DeploymentStatus) || accepted.MayInheritRestrictions(s.DeploymentStatus)
 }
 
 // members holds State.Nodes, with the inputs from which it was computed.

@@ -103,7 +103,7 @@ func (b *builder) authPools(routes []Route) []AuthPool {
 		}
 		seen[service] = true
 		pool := AuthPool{AuthService: service}
-		if a := b.view.Deployments[service.Deployment]; a != nil && a.Desired != nil && a.Desired.Service(service.Service) != nil {
+		if a := b.view.Deployments[service.Deployment]; a.WithService(service.Service) != nil && a.Desired != nil {
 			pools := b.pools(a)
 			pool.Replacing = pools.replacing[service.Service]
 			pool.Backends = pools.backendsFor(&desired.Route{Service: service.Service, Port: service.Port})

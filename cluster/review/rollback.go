@@ -10,7 +10,7 @@ import (
 
 // SetRollback changes the review of the comparison c into the review of a rollback from the deployment "running" to
 // the comparison's new content. The effects and dangers then describe the deployment that will run, in which the kept
-// services, the logins and the places of the volumes do not change.
+// services, the restrictions of routes and the places of the volumes do not change.
 func (r *Review) SetRollback(c *signing.Comparison, running *desired.Deployment, kept []string) {
 	release := After(c)
 	if running == nil || release == nil {

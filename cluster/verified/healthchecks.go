@@ -44,7 +44,7 @@ func (v *View) RoutesTo(service cluster.ServiceKey, port uint16, host, path stri
 			}
 		}
 	}
-	i := servingRoute(routes, &desired.Route{Domain: host, Path: path})
+	i := servingIndex(routes, &desired.Route{Domain: host, Path: path})
 	if i < 0 {
 		return len(routes) == 0
 	}

@@ -42,10 +42,6 @@ func (a *Accepted) needsBackupForSecrets() bool { return a.Rules < signing.Rules
 // That choice ignores a new image on a host path, and finds a renamed service only by the targets of its mounts.
 func (a *Accepted) keepsServicesByMount() bool { return a.Rules < signing.RulesRelease7 }
 
-// rollsBackAllowLists reports whether the allow lists of revision a are dropped while an earlier revision runs in its
-// place.
-func (a *Accepted) rollsBackAllowLists() bool { return a.Rules < signing.RulesRelease7 }
-
 // mayLackRollbackRecord reports whether a hold may have overwritten the record that revision a was rolled back.
 func (a *Accepted) mayLackRollbackRecord() bool { return a.Rules < signing.RulesRelease7 }
 

@@ -42,7 +42,7 @@ func TestRollbackDoesNotTakeRoutesBack(t *testing.T) {
 		}
 		accepted := &View{Deployments: map[string]*Accepted{"demo": revision(2, test.newest...), "shop": other}}
 		rolledBack := &View{Deployments: map[string]*Accepted{"demo": revision(1, test.earlier), "shop": other}}
-		got := rolledBack.withRoutesOf(accepted, onlyStatus(cluster.DeploymentStatus{}))
+		got := rolledBack.withRoutesOf(accepted, onlyStatus(cluster.DeploymentStatus{}), noReplicas)
 		if routes := got.Deployments["demo"].Desired.Routes; (len(routes) == 1) != test.served || got.Deployments["shop"] != other {
 			t.Errorf("%s: the earlier revision has the routes %+v", name, routes)
 		}
@@ -105,15 +105,16 @@ func TestRollbackKeepsTheNewestLogins(t *testing.T) {
 		"group removed":    {root(group("all")), root(group("ops")), "a.x/ web auto ops"},
 		"other method":     {root(group("all")), root(forward), "a.x/ web auto all"},
 		"login removed":    {root(basic), root(nil), "a.x/ web auto old"},
-		"new path":         {root(nil), route("a.x", "/admin", "web", basic), "a.x/ web auto open, a.x/admin web auto new"},
-		"below a wildcard": {route("*.x", "/", "web", nil), root(basic), "*.x/ web auto open, a.x/ web auto new"},
-		"unrouted path":    {route("a.x", "/ad", "web", nil), route("a.x", "/admin", "web", basic), "a.x/ad web auto open"},
-		"new domain":       {root(nil), route("b.x", "/", "web", basic), "a.x/ web auto open"},
+		"moved path":       {root(nil), route("a.x", "/admin", "web", basic), "a.x/ web auto new, a.x/admin web auto new"},
+		"below a wildcard": {route("*.x", "/", "web", nil), root(basic), "*.x/ web auto new, a.x/ web auto new"},
+		"unrouted path":    {route("a.x", "/ad", "web", nil), route("a.x", "/admin", "web", basic), "a.x/ad web auto new"},
+		"new domain":       {root(nil), route("b.x", "/", "web", basic), "a.x/ web auto new"},
+		"other service":    {root(nil), route("b.x", "/", "app", basic), "a.x/ web auto open"},
 		"renamed service":  {root(nil), route("a.x", "/", "app", basic), "a.x/ web auto new"},
 		"merged path":      {route("a.x", "/api", "web", nil), root(basic), "a.x/api web auto new"},
 		"merged domain":    {root(nil), route("*.x", "/", "web", basic), "a.x/ web auto new"},
 		"merged plaintext": {plaintext, route("*.x", "/", "web", basic), "a.x/ web auto new"},
-		"exempt service":   {route("a.x", "/", "db", nil), route("b.x", "/", "db", basic), "a.x/ db auto open, b.x/ db auto new"},
+		"exempt service":   {route("a.x", "/", "db", nil), route("b.x", "/", "db", basic), "a.x/ db auto new, b.x/ db auto new"},
 	} {
 		with := func(r desired.Route, passwords string) func(*desired.Deployment) {
 			return func(d *desired.Deployment) {
@@ -129,7 +130,7 @@ func TestRollbackKeepsTheNewestLogins(t *testing.T) {
 		v, status := heldShop(with(test.before, "old"), with(test.after, "new"))
 		earlier := v.Deployments["shop"].Previous.Desired
 		original := describeRoutes(earlier)
-		got := v.InForce([]cluster.DeploymentStatus{status}).withRoutesOf(v, onlyStatus(status)).Deployments["shop"].Desired
+		got := v.InForce([]cluster.DeploymentStatus{status}).withRoutesOf(v, onlyStatus(status), noReplicas).Deployments["shop"].Desired
 		if describeRoutes(got) != test.want || describeRoutes(earlier) != original {
 			t.Errorf("%s: got %q, want %q; the earlier revision has %q", name, describeRoutes(got), test.want, describeRoutes(earlier))
 		}

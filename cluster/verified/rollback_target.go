@@ -61,7 +61,7 @@ func AfterRollback(newer, older *desired.Deployment, kept []string) *desired.Dep
 	for _, service := range kept {
 		s.Kept = append(s.Kept, cluster.KeptService{Service: service, Healthy: a.Revision})
 	}
-	return a.RollbackTarget(s).withLogins(newer)
+	return routeSources{running: a.RollbackTarget(s), newest: a}.restricted()
 }
 
 // revisionMix assembles a deployment from the services of several revisions.
