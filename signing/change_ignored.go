@@ -14,6 +14,7 @@ const (
 	IgnoredMixed     Ignored = "mixed"     // the commit changes more than the trust policy, or is a merge
 	IgnoredOld       Ignored = "old"       // the commit was signed before the last reanchor
 	IgnoredElsewhere Ignored = "elsewhere" // the merge was not made on the branch; see step.mergesOwnWork
+	IgnoredWithdrawn Ignored = "withdrawn" // the signer has withdrawn the approval; see Withdrawal
 	IgnoredUnknown   Ignored = "unknown"   // the change's commits were not verified under RulesChanges
 )
 
@@ -25,6 +26,7 @@ const (
 	IgnoredReviewed    Ignored = "reviewed"      // the Reviewed or Base trailer names other content
 	IgnoredOutdated    Ignored = "outdated"      // the unit has changed since the merge base, without Trust.CombineApprovals
 	IgnoredOverlap     Ignored = "overlap"       // the branch has changed the same lines since the merge base
+	IgnoredRestriction Ignored = "restriction"   // both sides have changed the unit, and one has changed auth or allow
 	IgnoredBase        Ignored = "base"          // the content at the merge base was never approved
 	IgnoredOldBase     Ignored = "old-base"      // the merge base is older than Unit.History
 	IgnoredTooLarge    Ignored = "too-large"     // the files or the history exceed a limit
@@ -48,6 +50,8 @@ func (i Ignored) describe() string {
 		return "is a merge, or changes other files too"
 	case IgnoredOld:
 		return "signed before the last reanchor"
+	case IgnoredWithdrawn:
+		return "its signer has withdrawn the approval"
 	case IgnoredElsewhere:
 		return "is a merge that was not made on this branch"
 	default:
@@ -66,6 +70,8 @@ func (i Ignored) ForTag() string {
 		return "its diff does not show every file that changes"
 	case IgnoredOld:
 		return "it was signed before the last reanchor"
+	case IgnoredWithdrawn:
+		return "its signer has withdrawn it"
 	case IgnoredSigner:
 		return "its signer may not approve these files"
 	case IgnoredRepeated:
@@ -78,6 +84,9 @@ func (i Ignored) ForTag() string {
 		return "the deployment has changed since the pull request's base, and trust.yaml does not set combine_approvals"
 	case IgnoredOverlap:
 		return "the branch has changed the same or adjacent lines since the pull request's base, even if only for a while"
+	case IgnoredRestriction:
+		return "the branch and the pull request have both changed the deployment, and one of them has changed " +
+			"`auth` or `allow`, so the result needs a new approval"
 	case IgnoredBase:
 		return "the pull request is based on content that was never approved on the branch"
 	case IgnoredOldBase:

@@ -8,9 +8,10 @@ import (
 )
 
 // A merged commit was signed on older content than the branch has now. Unless the merge combines (see combine.go),
-// the signature carries over to the branch only if neither of these has happened since the fork:
+// the signature carries over to the branch only if none of these has happened since the fork:
 //   - The branch has changed one of the commit's files, even if that change was reverted. The file
 //     then belongs to the merge's own change. So a forge cannot merge an old pull request again.
+//   - One side has changed the restrictions of a route. All files of the merge then belong to its own change.
 //   - Unapproved content has been replaced. The commit may be based on that content, which its
 //     signer saw, but which will not run with it.
 
@@ -178,6 +179,13 @@ func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, 
 	var contested []string
 	if err == nil && !unapproved {
 		contested, err = s.forkedFrom().contested(unit, state, shares)
+	}
+	mergesRestrictions := false
+	if err == nil && !unapproved {
+		mergesRestrictions, err = s.forkedFrom().mergesRestrictions(s.commit, unit, before)
+	}
+	if mergesRestrictions {
+		contested = slices.Compact(slices.Sorted(slices.Values(slices.Concat(contested, changed))))
 	}
 	_, tooOld := errors.AsType[*refusalError](err)
 	if err != nil && !tooOld {

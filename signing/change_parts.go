@@ -6,9 +6,10 @@ import (
 
 // unitReader reads the content of one unit in any commit.
 type unitReader struct {
-	history  *history
-	site     site // as returned by layout.site
-	sections SectionReader
+	history      *history
+	site         site // as returned by layout.site
+	sections     SectionReader
+	guardsRoutes bool // see ruleSet
 }
 
 // contentOf returns the content that site.read has found.
@@ -273,7 +274,10 @@ func (l layout) unitIn(entry, environment string) string {
 
 // reader returns the unitReader of a unit, under the layout after the step.
 func (s *step) reader(unit string) unitReader {
-	return unitReader{history: s.verifier.history, site: s.layout.site(unit), sections: s.verifier.opts.Sections}
+	rv := s.verifier
+	return unitReader{
+		history: rv.history, site: s.layout.site(unit), sections: rv.opts.Sections, guardsRoutes: rv.rules.guardsRoutes,
+	}
 }
 
 // unexplained returns the paths of a change whose new version none of the shares has written.

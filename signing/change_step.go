@@ -169,6 +169,8 @@ func (s *step) readEdit(id Hash) (*edit, int, error) {
 		e.ignored = IgnoredUnsigned
 	case rv.predatesReanchor(signed.Committer):
 		e.ignored, e.forge = IgnoredOld, false
+	case rv.withdrawals.coversCommit(who.Signer, c.ID):
+		e.ignored = IgnoredWithdrawn
 	case e.forge, rv.isMeantForBranch(signed), len(changes) == 0:
 	default:
 		if e.targetedBy = s.targetingMerger(); e.targetedBy == "" {

@@ -14,6 +14,9 @@ func (s *step) isAdmitted() (bool, error) {
 		return false, err
 	}
 	for _, o := range rv.tags.objects[s.commit.ID] {
+		if rv.rules.readsWithdrawals && o.scope == WithdrawalScope {
+			continue
+		}
 		if _, valid := o.signer(rv, rv.trust); valid {
 			s.countTag(o)
 			return true, nil

@@ -11,15 +11,23 @@ type proposal struct {
 	from, to unitContent
 	unit     unitReader
 	merger   *contentMerger
+	routes   *restrictionReader
 }
 
 func newProposal(unit unitReader, from, to unitContent) *proposal {
-	return &proposal{from: from, to: to, unit: unit, merger: newContentMerger(unit)}
+	return &proposal{from: from, to: to, unit: unit, merger: newContentMerger(unit), routes: newRestrictionReader(unit)}
 }
 
 // appliedTo returns a content with the proposal's edits, or the reason why they do not apply.
 func (p *proposal) appliedTo(content unitContent) (unitContent, Ignored, error) {
-	return p.merger.merge(p.from, content, p.to)
+	merged, why, err := p.merger.merge(p.from, content, p.to)
+	if why != "" || err != nil {
+		return unitContent{}, why, err
+	}
+	if conflict, err := p.routes.conflict(p.from, content, p.to); conflict || err != nil {
+		return unitContent{}, IgnoredRestriction, err
+	}
+	return merged, "", nil
 }
 
 // check returns the reason why the proposal does not count after the given changes of the branch, or "". They

@@ -145,6 +145,7 @@ func (rv *rangeVerifier) approvingSigner(c *Commit, trust *Trust) Approval {
 	case err != nil:
 	case trust.isForge(who.Signer):
 	case rv.predatesReanchor(c.Committer):
+	case rv.withdrawals.coversCommit(who.Signer, c.ID):
 	case !rv.isMeantForBranch(c):
 	default:
 		who.Commit = c.ID

@@ -107,6 +107,8 @@ func (m *tagMatcher) whyIgnored(o *tagOffer) (Approval, Ignored) {
 	switch {
 	case m.step.verifier.predatesReanchor(o.tag.Tagger):
 		return who, IgnoredOld
+	case m.step.verifier.withdrawals.CoversTag(who.Signer, o.tag.Name):
+		return who, IgnoredWithdrawn
 	case !valid && who.Signer == "":
 		return who, IgnoredUnsigned
 	case !valid, !m.eligible(who):

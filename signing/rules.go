@@ -32,7 +32,7 @@ const (
 	// The spec hashes of a revision that it accepts ignore the readers of secrets.
 	RulesRelease8
 	// RulesRelease9 backs up production's data by default, also before an update. It refuses a revision
-	// that adds a desired.Risk.
+	// that adds a desired.Risk. It adds Withdrawal, and combines no change of auth or allow with another change.
 	RulesRelease9
 
 	// RulesNewest is the version that applies to a new claim.
@@ -83,6 +83,11 @@ type ruleSet struct {
 
 	// acceptsUnknownHeaders treats a commit with an unknown header as unsigned, and not as malformed.
 	acceptsUnknownHeaders bool
+
+	// readsWithdrawals applies the tags with the scope WithdrawalScope.
+	readsWithdrawals bool
+	// guardsRoutes combines no change of a route's restrictions with another change; see combine_routes.go.
+	guardsRoutes bool
 }
 
 // ruleSet returns the behavior of a version. Each version includes the earlier versions.
@@ -120,8 +125,15 @@ func (r Rules) ruleSet() ruleSet {
 	if r >= RulesRelease8 {
 		set.acceptsUnknownHeaders = true
 	}
+	if r >= RulesRelease9 {
+		set.readsWithdrawals = true
+		set.guardsRoutes = true
+	}
 	return set
 }
+
+// ReadsWithdrawals reports whether a Withdrawal has an effect under these rules.
+func (r Rules) ReadsWithdrawals() bool { return r.ruleSet().readsWithdrawals }
 
 // procedure is the part of the walk that has two implementations: changeProcedure and legacyProcedure.
 type procedure interface {

@@ -73,7 +73,8 @@ func (o *tagOffer) signer(rv *rangeVerifier, trust *Trust) (Approval, bool) {
 		o.trust, o.answer = trust, who
 	}
 	beforeReanchor := rv.predatesReanchor(o.tag.Tagger)
-	return o.answer, !o.refused && !beforeReanchor
+	isWithdrawn := rv.withdrawals.CoversTag(o.answer.Signer, o.tag.Name)
+	return o.answer, !o.refused && !beforeReanchor && !isWithdrawn
 }
 
 // tagOffers holds the tags of Options.Tags. They are loaded on first use.

@@ -26,6 +26,8 @@ type Position struct {
 	// Policy describes a change of the trust files that has not taken effect, and the suspended keys. It is nil
 	// if the trust files of Commit are in force and no key is suspended.
 	Policy *WaitingPolicy `json:"policy,omitempty"`
+	// Withdrawals lists the newest withdrawals of approvals.
+	Withdrawals Withdrawals `json:"withdrawals,omitempty"`
 }
 
 // PolicyCommit returns the commit whose trust.yaml and keys/ are in force.

@@ -26,6 +26,9 @@ func Verify(src Source, from Position, tip Hash, opts Options) (*Verdict, error)
 	}
 	defer rv.signatures.stop()
 	rv.tip = tip
+	if err := rv.addWithdrawals(); err != nil {
+		return nil, fmt.Errorf("read the approval tags: %w", err)
+	}
 	if err := rv.addSectionGrounds(rv.trust); err != nil {
 		return nil, fmt.Errorf("read the accepted %s: %w", clusterFile, err)
 	}
@@ -109,6 +112,7 @@ type rangeVerifier struct {
 	policy       *WaitingPolicy
 	pulled       Hash
 	notBefore    int64 // Position.NotBefore
+	withdrawals  Withdrawals
 
 	policies []Hash
 	commits  []SignedCommit
@@ -167,6 +171,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		policy:       from.Policy,
 		pulled:       from.Pulled,
 		notBefore:    from.NotBefore,
+		withdrawals:  from.Withdrawals,
 		approved:     make(map[string]bool),
 		reapproved:   make(map[string]bool),
 		counted:      make(map[countedTag]bool),
@@ -188,6 +193,7 @@ func (rv *rangeVerifier) position() Position {
 	return Position{
 		Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units),
 		Environments: rv.environments, Pulled: rv.pulled, NotBefore: rv.notBefore, Policy: rv.policy,
+		Withdrawals: rv.withdrawals.stored(),
 	}
 }
 

@@ -22,6 +22,7 @@ func Reanchor(src Source, from Position, to Hash) (Position, *Trust, error) {
 		return Position{}, nil, fmt.Errorf("re-%w", err)
 	}
 	at.Environments, at.Units, at.NotBefore = from.Environments, approvedUnits(from.Units), from.NotBefore
+	at.Withdrawals = from.Withdrawals
 	return at, trust, nil
 }
 

@@ -20,9 +20,12 @@ import (
 )
 
 // signedTag creates a signed tag for a commit.
-func (r *signedRig) signedTag(name string, of signing.Hash, key ed25519.PrivateKey) signing.Hash {
+func (r *signedRig) signedTag(name string, of signing.Hash, key ed25519.PrivateKey, trailers ...string) signing.Hash {
 	r.T.Helper()
 	payload := fmt.Sprintf("object %s\ntype commit\ntag %s\ntagger B <b@example.com> 1767225600 +0000\n\napprove\n", of, name)
+	for _, trailer := range trailers {
+		payload += trailer + "\n"
+	}
 	signer, err := ssh.NewSignerFromKey(key)
 	if err != nil {
 		r.T.Fatal(err)
@@ -106,6 +109,23 @@ func TestBundleWithTags(t *testing.T) {
 	want := []BundleTag{{ID: ignored, Name: "approve/blog/1"}, {ID: tag, Name: "approve/shop/1", Signer: "bob"}}
 	if diff := cmp.Diff(want, last.Tags); diff != "" {
 		t.Errorf("tags (-want +got):\n%s", diff)
+	}
+}
+
+// After the claim of a withdrawal, the proof refuses a claim that relies on the withdrawn approval.
+func TestBundleWithAWithdrawnApproval(t *testing.T) {
+	r, approval := approvedRig(t)
+	before := r.At
+	withdrawal := r.signedTag("approve/_withdraw/1", r.At.Commit, clustertest.Key("bob"), "Withdraws: approve/shop/1")
+	r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
+	r.claimTags([]signing.Hash{withdrawal}, []signing.Hash{withdrawal})
+	if _, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options()); err != nil {
+		t.Fatal(err)
+	}
+	r.At = before
+	r.claimTags([]signing.Hash{approval}, []signing.Hash{approval})
+	if _, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options()); err == nil {
+		t.Error("the proof counts the withdrawn approval")
 	}
 }
 

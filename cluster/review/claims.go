@@ -71,6 +71,9 @@ func (c Claim) describeTag(src signing.Source, current *signing.Trust, id signin
 	if commit, err := signing.ReadCommit(src, tag.Object); err == nil {
 		subject = quoteSubject(commit)
 	}
+	if signing.WithdrawnTag(tag) != "" {
+		return fmt.Sprintf("%s withdrew the approval of %s", name, subject), nil
+	}
 	var scopes []string
 	for _, a := range signing.ApprovalsOf(tag) {
 		scopes = append(scopes, a.Scope)

@@ -115,7 +115,7 @@ func (f releaseFinder) approval(id signing.Hash) (_ ReleaseApproval, found bool)
 	isOwnCommit := errTag == nil && errCommit == nil && author.Signer == signer
 	a.Signer = signer
 	a.NewTags = newTags(before, a.Images)
-	return a, isOwnCommit && mayApprove
+	return a, isOwnCommit && mayApprove && !f.position.Withdrawals.CoversTag(signer, tag.Name)
 }
 
 func newTags(before, after string) []string {

@@ -40,7 +40,7 @@ func TestRolledBackBuildIsNotOffered(t *testing.T) {
 	command := strings.TrimSpace(first[strings.LastIndex(first, "audit review"):])
 	wantParts(t, m.Run("n\n", command), "shop@prod: "+why+"\nRelease this")
 
-	wantParts(t, m.As("alice").Obey(shown), "Deleted the tag")
+	wantParts(t, m.As("alice").Obey(shown), "Withdrew the approval")
 	m.Sync()
 	wantParts(t, m.Run("", "status shop@prod"), "!a release is")
 }
@@ -61,8 +61,25 @@ func TestWithdrawnApprovalNoLongerCounts(t *testing.T) {
 	const withdraw = "audit review shop@prod --withdraw --sign"
 	wantParts(t, m.As("bob").Run("y\n", withdraw), "error: ", "you have approved no open release")
 	wantParts(t, m.As("alice").Run("n\n", withdraw), "error: nothing was signed")
-	wantParts(t, m.Run("y\n", withdraw), "Deleted the tag")
-	m.Sh("git push -q --tags origin")
+	m.Sh("git clone -q " + m.Origin + " .git/colleague")
+	wantParts(t, m.Run("y\n", withdraw), "Withdrew the approval", "!upgraded")
+	m.Sh("git -C .git/colleague push -q --tags origin")
+	m.Sync()
+	wantParts(t, m.Run("", "status shop@prod"), "!a release is")
+	second := m.As("bob").Obey(first)
+	wantParts(t, second, "alice or carol runs", "!to main")
+
+	wantParts(t, m.As("alice").Obey(second), "to main")
+	m.WantWaiting()
+	wantParts(t, m.ApprovedImages("prod"), "TAG=a@")
+}
+
+func TestWithdrawalOfAProtectedTag(t *testing.T) {
+	m, first := halfApproved(t)
+	const refusesDeletions = `#!/bin/sh\necho $3 | grep -q [^0]\n`
+	m.Sh("printf '" + refusesDeletions + "' | install -m 755 /dev/stdin " + m.Origin + "/hooks/update")
+	wantParts(t, m.Run("y\n", "audit review shop@prod --withdraw --sign"), "Withdrew the approval", "!error")
+	wantParts(t, m.Sh("git ls-remote --tags origin"), "approve/shop@prod/")
 	wantParts(t, m.As("bob").Obey(first), "alice or carol runs", "!to main")
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // showBundleReport prints a report whose claims are in a separate list. It holds one claim in
@@ -86,7 +87,11 @@ func printBundleSummary(out io.Writer, report *proof.BundleReport, claims int) {
 func claimRow(c proof.BundleClaim) []terminal.Cell {
 	names := slices.Clone(c.Signers)
 	for _, tag := range c.Tags {
-		if tag.Signer != "" {
+		switch {
+		case tag.Signer == "":
+		case strings.HasPrefix(tag.Name, "approve/"+signing.WithdrawalScope+"/"):
+			names = append(names, tag.Signer+" (withdrawal)")
+		default:
 			names = append(names, tag.Signer+" (tag)")
 		}
 	}
