@@ -139,6 +139,10 @@ func TestWarningsAndTheirRemedies(t *testing.T) {
 			[]string{"compose.yaml", service("    env_file: .env.secrets\n"), ".env.secrets", "DB_PASSWORD=Zq7hK2mw9xPa41\n"},
 			[]string{".env.secrets", "DB_HOST=db"},
 		},
+		"may hold secrets in plaintext (MAPS_KEY)": {
+			[]string{"compose.yaml", service(""), ".env", "MAPS_KEY=pk1\n"},
+			[]string{".env", "# jaco:public\nMAPS_KEY=pk1\n"},
+		},
 		"COMPOSE_ENV_FILES is ignored": {[]string{"compose.yaml", service(""), ".env", "COMPOSE_ENV_FILES=a.env"}, []string{".env", ""}},
 		"but docker compose uses \"old\"": {
 			[]string{"compose.yaml", service("    hostname: $COMPOSE_PROJECT_NAME\n"), ".env", "COMPOSE_PROJECT_NAME=old"}, []string{"compose.yaml", service("    hostname: old\n")},

@@ -132,7 +132,17 @@ func (c *compilation) noteEnvFile(file string, values map[string]string) {
 }
 
 // warnOfPlaintext warns of variables in a plain file that look like secrets. It links a section of the manual.
+// JACO's commands refuse to push such a file, but a user may push it with git.
 func (c *compilation) warnOfPlaintext(file string, names []string, section string) {
+	public := map[string]bool{}
+	for _, layer := range c.envLayers(file) {
+		for _, name := range secretguess.PublicVariables(string(c.envFiles[layer])) {
+			public[name] = true
+		}
+	}
+	if names = slices.DeleteFunc(names, func(name string) bool { return public[name] }); len(names) == 0 {
+		return
+	}
 	c.fileReport(file).warnf(0, "",
 		"may hold secrets in plaintext (%s); move them to an encrypted file (docs/deploy/secrets.md#%s)",
 		display.Shorten(strings.Join(names, ", "), 2*maxQuoted), section)

@@ -23,12 +23,7 @@ func (t *Tree) UnreadFiles(folders []string) map[string]string {
 			continue
 		}
 		maps.Copy(unread, draft.settingsFiles())
-		draft.files = watchedFS{FS: draft.files, onRead: func(name string) {
-			replaced := strings.TrimPrefix(name, desired.EnvironmentPath(draft.Environment, "")+"/")
-			skipped[path.Join(draft.Path(), name)] = true
-			skipped[path.Join(draft.Path(), replaced)] = true
-		}}
-		d, err := draft.Compile()
+		d, err := draft.compileWatched(skipped)
 		if err != nil {
 			skipped[draft.Folder] = true
 			continue
@@ -62,16 +57,4 @@ func (d Draft) settingsFiles() map[string]string {
 		return err
 	})
 	return found
-}
-
-// watchedFS calls onRead for each file whose content is read.
-type watchedFS struct {
-	fs.FS
-	onRead func(name string)
-}
-
-// ReadFile implements fs.ReadFileFS.
-func (w watchedFS) ReadFile(name string) ([]byte, error) {
-	w.onRead(name)
-	return fs.ReadFile(w.FS, name)
 }

@@ -38,6 +38,10 @@ type Review struct {
 	Files   []File `json:"files"`
 	// Preview is set if the new files declare a preview environment. Only the node that polls the repository sets it.
 	Preview bool `json:"preview,omitempty"`
+	// ForeignReader is set by NameDeployments if another environment can read a new or changed file in env/NAME/.
+	ForeignReader *ForeignReader `json:"-"`
+
+	environmentSecrets []environmentSecret
 }
 
 // Commit is a commit with its verified signer.

@@ -91,9 +91,10 @@ func (r *Review) HasUnnamedKeys() bool {
 	return slices.ContainsFunc(r.Summary, unnamedAgeKey.MatchString) || slices.ContainsFunc(r.Files, inFile)
 }
 
-// NameDeployments replaces the keys of deployments in the summaries with their names. The map must come from a cluster,
-// because anyone who can push could name a key in the repository.
+// NameDeployments replaces the keys of deployments in the summaries with their names, and sets ForeignReader. The map
+// must come from a cluster, because anyone who can push could name a key in the repository.
 func (r *Review) NameDeployments(namesByKey map[string]string) {
+	r.findForeignReader(namesByKey)
 	rename := func(text string) string {
 		if name, found := namesByKey[unnamedAgeKey.FindStringSubmatch(text)[1]]; found {
 			return name

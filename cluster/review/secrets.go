@@ -23,6 +23,9 @@ func (r *Review) addSecretsSummary(c *signing.Comparison, trust *signing.Trust) 
 	var values []string
 	for _, change := range c.Files {
 		before, after := parseEncrypted(c.Source, change.Path, change.Old), parseEncrypted(c.Source, change.Path, change.New)
+		if after != nil {
+			r.checkReaders(change.Path, before, after, trust)
+		}
 		if before == nil && after != nil {
 			r.addNewSecret(change.Path, after, trust)
 		}
@@ -77,30 +80,16 @@ func onlyIn(a, b *sops.File) []string {
 	})
 }
 
-// addNewSecret names the readers of a new file. A review does not know the recipients of deployments, so it assumes one for each
-// environment that can use the file.
+// addNewSecret names the readers of a new file.
 func (r *Review) addNewSecret(name string, file *sops.File, trust *signing.Trust) {
 	var names []string
-	ageKeys, hasStranger := 0, false
 	for _, key := range readers.Listed(file) {
 		names = append(names, readers.Name(key, trust))
-		if readers.Owner(trust, key) == nil && strings.HasPrefix(key, "age1") {
-			ageKeys++
-		} else if readers.Owner(trust, key) == nil {
-			hasStranger = true
-		}
 	}
 	slices.Sort(names)
 	r.Summary = append(r.Summary, fmt.Sprintf("%s can read the new file %s", joinWithAnd(slices.Compact(names)), name))
-	if ageKeys > 0 {
+	if slices.ContainsFunc(withoutSigners(readers.Listed(file), trust), isAgeKey) {
 		r.Summary = append(r.Summary, recipientHint)
-	}
-	deployments := 1
-	if trust != nil && !strings.Contains(name, "/env/") {
-		deployments = max(1, len(trust.Environments))
-	}
-	if hasStranger || ageKeys > deployments {
-		r.Dangers = append(r.Dangers, name+" can be read with a key that is neither a signer's nor the deployment's")
 	}
 }
 

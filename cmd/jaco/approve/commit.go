@@ -66,6 +66,9 @@ func pushCommit(ctx context.Context, repo *cli.Clone, branch string, commit loca
 
 // pushToBranch pushes a commit to a branch of origin. The error includes the git host's message.
 func pushToBranch(ctx context.Context, repo *cli.Clone, commit signing.Hash, branch string) error {
+	if err := checkNoPlaintext(ctx, repo, commit, false); err != nil {
+		return err
+	}
 	_, err := repo.Output(ctx, "push", "--quiet", "--no-follow-tags", "origin", commit.String()+":refs/heads/"+branch)
 	return err
 }

@@ -37,13 +37,17 @@ func (e *editsReview) checkEnvironmentsAreDeclared(edits []localgit.Edit) error 
 	return nil
 }
 
-// checkReaders returns an error if a push would disclose a secret to a key that the policy in force does not trust.
+// checkReaders returns an error if a push would disclose a secret to another environment, or to a key that the
+// policy in force does not trust.
 func (e *editsReview) checkReaders(ctx context.Context, d *editsDraft) error {
 	files, err := newSecrets(d)
 	if err != nil || len(files) == 0 {
 		return err
 	}
 	if e.node == nil {
+		if !slices.ContainsFunc(files, func(f encryptedFile) bool { return !f.isMoved }) {
+			return nil // a move discloses nothing
+		}
 		return cli.WithHint(errors.New("only a node can check the readers of the encrypted files"),
 			"Run the command where `jaco status` works.")
 	}
@@ -53,6 +57,13 @@ func (e *editsReview) checkReaders(ctx context.Context, d *editsDraft) error {
 			return err
 		}
 		for _, f := range files {
+			foreign := cluster.ForeignKeys(ctx, f.path)
+			if found := review.FindForeignReader(f.path, readers.Listed(f.File), foreign); found != nil {
+				return foreignReaderError("nothing was pushed", *found, ownerFlag(cluster, f.path))
+			}
+			if f.isMoved {
+				continue
+			}
 			unknown, err := cluster.UnknownReaders(ctx, f.path, f.File)
 			if err != nil {
 				return err
@@ -65,21 +76,33 @@ func (e *editsReview) checkReaders(ctx context.Context, d *editsDraft) error {
 	})
 }
 
+// ownerFlag returns the flag of "jaco bootstrap secret" that selects the first environment that uses a shared file.
+func ownerFlag(cluster *secretfile.Cluster, file string) string {
+	at := secretfile.Locate(cluster.Trust, file)
+	for _, environment := range cluster.Position.Environments {
+		if at.Environment == "" && !cluster.IsReplaced(at, environment) {
+			return " --environment " + environment
+		}
+	}
+	return ""
+}
+
 // encryptedFile is a parsed file of a draft.
 type encryptedFile struct {
 	*sops.File
-	path string
+	path    string
+	isMoved bool // the branch has the same content under another path
 }
 
-// newSecrets returns the encrypted files of a draft, except for renamed files. It returns an error for a file
-// whose readers cannot be determined.
+// newSecrets returns the encrypted files of a draft. It returns an error for a new file whose readers
+// cannot be determined.
 func newSecrets(d *editsDraft) (files []encryptedFile, err error) {
 	repo := d.branch.repo
 	for _, edit := range d.commit.Edits {
 		_, isEncrypted := sops.FormatOf(edit.Path)
 		isMoved := slices.ContainsFunc(d.replaced, func(old localgit.Edit) bool { return old.Blob == edit.Blob })
 		isSecret := isEncrypted && path.Base(edit.Path) != readers.ConfigFile
-		if !isSecret || edit.Blob.IsZero() || isMoved {
+		if !isSecret || edit.Blob.IsZero() {
 			continue
 		}
 		data, err := signing.ReadObject(repo, edit.Blob, signing.BlobObject)
@@ -87,11 +110,14 @@ func newSecrets(d *editsDraft) (files []encryptedFile, err error) {
 			return nil, err
 		}
 		parsed, err := sops.Parse(edit.Path, data)
+		if err != nil && isMoved {
+			continue
+		}
 		if err != nil {
 			return nil, cli.WithHint(fmt.Errorf("nothing was pushed: %s: %w", review.Printable(edit.Path), err),
 				"Move the file out of the clone, and set its values with `jaco bootstrap secret`.")
 		}
-		files = append(files, encryptedFile{parsed, edit.Path})
+		files = append(files, encryptedFile{File: parsed, path: edit.Path, isMoved: isMoved})
 	}
 	return files, nil
 }

@@ -42,6 +42,9 @@ func (e *editsReview) draft(ctx context.Context, edits cloneEdits) (d *editsDraf
 	if d.id, err = d.commit.Draft(ctx, repo.Dir); err != nil {
 		return nil, err
 	}
+	if err := checkNoPlaintext(ctx, repo, d.id, true); err != nil { // before the diff shows the secret
+		return nil, err
+	}
 	if d.replaced, err = localgit.Diff(ctx, repo.Dir, d.id, base.Commit); err != nil {
 		return nil, err
 	}
@@ -75,7 +78,7 @@ func (e *editsReview) draft(ctx context.Context, edits cloneEdits) (d *editsDraf
 
 // draftPolicy returns the review of the edits of the trust policy, with the next version.
 func (e *editsReview) draftPolicy(ctx context.Context) (*editsDraft, error) {
-	edits, err := e.workspace.edits(ctx, policyPaths)
+	edits, err := e.editsToPush(ctx, policyPaths)
 	if err != nil {
 		return nil, err
 	}
@@ -130,11 +133,7 @@ func (d *editsDraft) withVersion(ctx context.Context, version int) ([]localgit.E
 }
 
 // draftOthers returns the review of the edits outside of the trust policy.
-func (e *editsReview) draftOthers(ctx context.Context) (*editsDraft, error) {
-	edits, err := e.workspace.edits(ctx, otherPaths)
-	if err != nil {
-		return nil, err
-	}
+func (e *editsReview) draftOthers(ctx context.Context, edits cloneEdits) (*editsDraft, error) {
 	d, err := e.draft(ctx, edits)
 	if err != nil {
 		return nil, err

@@ -69,7 +69,7 @@ func whileAsked(act func()) clitest.Person {
 func TestEditsAreSignedPushedAndAwaited(t *testing.T) {
 	m := newEditingTeam(t, clitest.TeamRules(1))
 	wantParts(t, m.Type(signEdits), "Nothing to sign", "!error")
-	m.Sh(editA + " && echo notes > deployments/README && echo more >> README.md && git add README.md")
+	m.Sh(editA + " && echo notes > deployments/README && echo more >> README.md && git add -A")
 
 	wantParts(t, m.Run("y\n", "audit review ."), "+      A: a1", "add --sign", "!Pushed")
 	wantParts(t, m.Run("n\n", signEdits), "error: nothing was signed")
@@ -90,7 +90,7 @@ func TestEditsThatTheClusterWouldRefuseAreNotPushed(t *testing.T) {
 	for edit, want := range map[string]string{
 		"echo '    colour: red' >> " + clitest.ShopFile:      "would refuse the change",
 		"echo '    privileged: true' >> " + clitest.ShopFile: "needs privileges",
-		"echo KEY=plain > deployments/shop/a.sops.env":       "nothing was pushed: deployments/shop/a.sops.env",
+		"echo KEY=plain > deployments/shop/a.sops.env":       "not encrypted:\n  deployments/shop/a.sops.env",
 		"echo 'colour: red' >> trust.yaml":                   "would refuse the change",
 	} {
 		m.Sh(edit)
@@ -364,16 +364,6 @@ func TestNewSignerGetsNoSecretThatAnEditedRuleWithholds(t *testing.T) {
 			wantParts(t, onOrigin(m, file), "!"+clitest.SSHRecipient(m.Keys["dave"].Public))
 		})
 	}
-}
-
-func TestScriptDoesNotPushAnUntrackedFile(t *testing.T) {
-	m := clitest.NewStagingTeam(t)
-	defer m.Deploy()()
-	const command = "bootstrap secret " + clitest.ProdFolder + "key.sops.txt --sign --yes"
-	m.Sh("echo plaintext > " + clitest.ProdFolder + "key")
-	wantParts(t, m.Run("plaintext", command), "would also push the untracked file "+clitest.ProdFolder+"key", "!Pushed")
-	m.Sh("rm " + clitest.ProdFolder + "key")
-	wantParts(t, m.Run("plaintext", command), "Pushed", "!error")
 }
 
 func TestEditsBesideAnIgnoredFolder(t *testing.T) {

@@ -2,8 +2,13 @@ package approve
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -32,7 +37,7 @@ func nameDeploymentKeys(ctx context.Context, client recipientQuerier, environmen
 	byFolder := map[string]map[string]string{}
 	for _, g := range groups {
 		for _, section := range g.sections {
-			if !section.HasUnnamedKeys() {
+			if !section.HasUnnamedKeys() && !section.HasEnvironmentSecrets() {
 				continue
 			}
 			folder, _ := signing.SplitQualifiedName(section.Name)
@@ -71,4 +76,28 @@ func deploymentKeys(
 		}
 	}
 	return names
+}
+
+// withoutForeignReaders removes the approvals of changes in which one environment can read another's secret, and prints
+// the reason. Call nameKeys first.
+func (s *reviewSession) withoutForeignReaders(g reviewGroup) []reviewTag {
+	return slices.DeleteFunc(g.tags, func(tag reviewTag) bool {
+		if tag.scope == "" { // a request, such as a rollback
+			return false
+		}
+		found := g.sections[tag.section].ForeignReader
+		if found != nil {
+			fmt.Fprintf(s.out, "%s\n\n", foreignReaderError("You cannot approve "+tag.scope, *found, ""))
+		}
+		return found != nil
+	})
+}
+
+// foreignReaderError explains a refusal. The remedy sets new values, because the reader may know the old values.
+// The parameter flags is appended to its command.
+func foreignReaderError(refusal string, found review.ForeignReader, flags string) error {
+	return cli.WithHint(errors.New(review.Printable(refusal+", because "+found.String())),
+		"Remove that key from the file's rule in .sops.yaml, if you use sops.\n"+
+			"Then delete the file, and set new values with: jaco bootstrap secret "+
+			review.Printable(status.ShellQuote(found.File))+flags)
 }

@@ -29,6 +29,9 @@ func pushTags(ctx context.Context, repo *cli.Clone, tags []reviewTag, check func
 		}
 	}()
 	for _, tag := range tags {
+		if err := checkNoPlaintext(ctx, repo, tag.commit, false); err != nil { // git sends the tag's commits too
+			return nil, err
+		}
 		if err := repo.Git(ctx, "tag", "--sign", "--message", tag.message, tag.name, tag.commit.String()); err != nil {
 			return nil, cli.WithHint(err, cmp.Or(blockingTagHint(ctx, repo, tags), signingHint))
 		}

@@ -39,9 +39,12 @@ func StoreFile(ctx context.Context, dir, path string, data []byte) (Edit, error)
 }
 
 // Diff returns the edits that turn one commit or tree into another. If paths are given, it compares only those.
-func Diff(ctx context.Context, dir string, from, to signing.Hash, paths ...string) (edits []Edit, err error) {
-	args := []string{"diff-tree", "-r", "-z", "--no-renames", "--no-abbrev", from.String(), to.String(), "--"}
-	out, err := Output(ctx, dir, append(args, paths...)...)
+func Diff(ctx context.Context, dir string, from, to signing.Hash, paths ...string) ([]Edit, error) {
+	return diffTree(ctx, dir, append([]string{from.String(), to.String(), "--"}, paths...)...)
+}
+
+func diffTree(ctx context.Context, dir string, args ...string) (edits []Edit, err error) {
+	out, err := Output(ctx, dir, append([]string{"diff-tree", "-r", "-z", "--no-renames", "--no-abbrev"}, args...)...)
 	if err != nil {
 		return nil, err
 	}

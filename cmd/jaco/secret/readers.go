@@ -56,6 +56,7 @@ func chooseReaders(ctx context.Context, f *file, cluster *secretfile.Cluster, cu
 	if approved, err = cluster.WithoutFormerSigners(ctx, approved); err != nil {
 		return nil, err
 	}
+	approved = cluster.WithoutForeignKeys(ctx, f.path, approved)
 	switch approvers := l.approverKeys(current == nil && !isApproved); {
 	case len(options.readers) > 0:
 		if err := l.selectSigners(slices.Concat(approvers, approved), options.readers); err != nil {
@@ -71,6 +72,10 @@ func chooseReaders(ctx context.Context, f *file, cluster *secretfile.Cluster, cu
 	for _, key := range options.keys {
 		if _, err := cli.ParseRecipient(readers.Normalize(key)); err != nil {
 			return nil, cli.Usagef("%v", err)
+		}
+		if name := cluster.ForeignKeys(ctx, f.path)[readers.Normalize(key)]; name != "" {
+			return nil, cli.WithHint(cli.Usagef("--age names the key of %s, which may not read %s", name, f.path),
+				"To share a secret, put it outside of env/, and name its environments with --environment.")
 		}
 		l.keys = append(l.keys, readers.Normalize(key))
 	}

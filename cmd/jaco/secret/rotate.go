@@ -57,6 +57,7 @@ func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) er
 	if l.keys, err = cluster.WithoutFormerSigners(ctx, slices.DeleteFunc(secretfile.Holders(parsed), l.isOwn)); err != nil {
 		return err
 	}
+	l.keys = cluster.WithoutForeignKeys(ctx, f.path, l.keys)
 	dropped := slices.DeleteFunc(slices.Clone(l.keys), func(key string) bool { return !users.isOfNonApprover(key) })
 	l.keys = slices.DeleteFunc(l.keys, users.isOfNonApprover)
 	l.deployments = slices.DeleteFunc(l.deployments, func(d deployment) bool { return !slices.Contains(opening, d.key.Key) })

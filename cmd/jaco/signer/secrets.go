@@ -119,11 +119,10 @@ func openSecretsEdit(ctx context.Context, policy *policyEdit) (*secretsEdit, err
 // mayApprove reports whether a signer may approve a file of a deployment in every environment that can use the file. Any
 // environment can use a shared file, because a deployment keeps running when its folder gains other environments.
 func mayApprove(trust *signing.Trust, signer, file string) bool {
-	at, environments := secretfile.Locate(trust, file), trust.Environments
-	if at.Environment != "" || len(environments) == 0 {
-		environments = []string{at.Environment}
-	}
-	return at.Folder != "" && !slices.ContainsFunc(environments, func(name string) bool { return !trust.In(name).MayApprove(file, signer) })
+	at := secretfile.Locate(trust, file)
+	return at.Folder != "" && !slices.ContainsFunc(at.Environments(trust), func(name string) bool {
+		return !trust.In(name).MayApprove(file, signer)
+	})
 }
 
 // checkBelongs records and returns the reason why a file may not be decrypted for others, or returns nil.
@@ -179,7 +178,8 @@ func (s *secretsEdit) share(ctx context.Context, cluster *secretfile.Cluster, re
 			continue
 		}
 		if len(missing) > 0 {
-			data, err := s.rewrite(f, append(holders, missing...)).KeepDataKey()
+			kept := cluster.WithoutForeignKeys(ctx, f.path, holders)
+			data, err := s.rewrite(f, append(kept, missing...)).KeepDataKey()
 			switch lacksKey := errors.Is(err, secretfile.ErrNoIdentity); {
 			case lacksKey && f.HasOtherKeys():
 				s.skip(skipOtherKeys, f)
@@ -224,6 +224,7 @@ func (s *secretsEdit) withdraw(ctx context.Context, cluster *secretfile.Cluster,
 		if err != nil {
 			return err
 		}
+		kept = cluster.WithoutForeignKeys(ctx, f.path, kept)
 		data, err := s.rewrite(f, kept).Rotate(ctx, f.openPGPFlags(keys)...)
 		s.record(f, data, err)
 	}

@@ -109,8 +109,10 @@ func WantParts(t *testing.T, text string, parts ...string) {
 
 // NewRelease holds the files of a change with several risks.
 var NewRelease = map[string]string{
-	"deployments/shop/compose.yaml": "services:\n  api:\n    image: shop:1.5\n    ports: ['5432:5432']\n    command: [serve, --password, hunter4]\n    environment: {SITE: '${SITE}', DB_PASSWORD: hunter3}\n",
-	"deployments/shop/notes":        "first\x1b[8mconcealed\rthird\n", ".gitattributes": "* -diff\n",
+	"deployments/shop/compose.yaml": "services:\n  api:\n    image: shop:1.5\n    ports: ['5432:5432']\n" +
+		"    command: [serve, --password, hunter4] # jaco:public\n" +
+		"    environment: {SITE: '${SITE}', DB_PASSWORD: hunter3} # jaco:public\n",
+	"deployments/shop/notes": "first\x1b[8mconcealed\rthird\n", ".gitattributes": "* -diff\n",
 }
 
 // NewRoot returns the command "jaco".
