@@ -249,6 +249,9 @@ func (c *checker) scalar(v *value, path, name string) {
 			c.breakf(v, name, "%s", err)
 			return
 		}
+		if strings.Contains(text, "$") {
+			v.unexpanded = text
+		}
 		c.reportUnset(v, path, name, text, unset)
 		if c.expander.secrets.hasNUL(expanded) {
 			c.breakf(v, name, "a value cannot contain a NUL character")

@@ -179,6 +179,9 @@ func keyValues(v *value) *value {
 			}
 		default:
 			add(e.line, fmt.Sprintf("%s=%v", e.key, e.value.scalar))
+			if e.value.unexpanded != "" {
+				out.items[len(out.items)-1].unexpanded = e.key + "=" + e.value.unexpanded
+			}
 		}
 	}
 	return out

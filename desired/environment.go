@@ -182,6 +182,12 @@ func (o *overlay) merge(own *overlay) {
 	for _, r := range own.routes {
 		replaced[r.Key()] = true
 	}
+	o.replacedRoutes = map[string]*Route{}
+	for _, r := range o.routes {
+		if replaced[r.Key()] {
+			o.replacedRoutes[r.Key()] = &r.Route
+		}
+	}
 	o.routes = append(slices.DeleteFunc(o.routes, func(r *overlayRoute) bool { return replaced[r.Key()] }), own.routes...)
 }
 

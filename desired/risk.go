@@ -3,6 +3,7 @@ package desired
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 )
@@ -11,6 +12,9 @@ import (
 // revision that adds a risk is refused. A risk that the running revision already has only causes a warning, so that an
 // upgrade stops nothing. The conditions of a risk therefore decide verdicts, and must not change within one version of
 // signing.Rules.
+
+// maxRisks limits the risks that are recorded for one deployment.
+const maxRisks = 1000
 
 // Risk is one risk of a deployment.
 type Risk struct {
@@ -21,6 +25,8 @@ type Risk struct {
 	Choices []RiskChoice
 	// Hides names the volume that the service would get if the repository lacked the mounted folder, or is "".
 	Hides string
+	// Inherited is the line that repeats a value of the shared files in an environment. It is nil for other risks.
+	Inherited *SetValue
 }
 
 // RiskChoice is one way to resolve or accept a risk.
@@ -48,9 +54,42 @@ type ShareVolume struct {
 	Shared bool
 }
 
+// RouteReference locates a route by its file in the repository, and by Route.Key.
+type RouteReference struct{ File, Key string }
+
+// OpenRoute writes `auth: none`. If the route has a login, it allows all clients instead.
+type OpenRoute struct{ Route RouteReference }
+
+// ProtectRoute gives a route the allow list Allow. If that is nil, it copies `auth` and `allow` of the route From.
+type ProtectRoute struct {
+	Route, From RouteReference
+	Allow       []netip.Prefix
+	// Path, if set, selects a new route for that path, and the existing route does not change.
+	Path string
+}
+
+// BindPort gives a host address to the published ports of a container port.
+type BindPort struct {
+	Service string
+	Port    uint16
+	Address string
+}
+
+// SetValue sets the variable Name in a service's environment, or sets its command or entrypoint.
+type SetValue struct {
+	Service, Field, Name string
+	// Value is in the syntax of a compose file. Words replaces it for a command in list form.
+	Value string
+	Words []string
+}
+
 func (MountReadOnly) isRiskEdit() {}
 func (LeaveData) isRiskEdit()     {}
 func (ShareVolume) isRiskEdit()   {}
+func (OpenRoute) isRiskEdit()     {}
+func (ProtectRoute) isRiskEdit()  {}
+func (BindPort) isRiskEdit()      {}
+func (SetValue) isRiskEdit()      {}
 
 // String returns the choice as a part of a message.
 func (c RiskChoice) String() string { return "to " + c.Purpose + ", " + c.Step }
@@ -70,20 +109,33 @@ type riskFinder struct {
 	d *Deployment
 }
 
-// addf records a risk at a field of the compose file, and adds its warning.
+// addf records a risk at a field of the compose file.
 func (b riskFinder) addf(steps []string, risk Risk, format string, args ...any) {
+	at := locate(b.tree, steps)
+	file, line := b.rep.splitLine(at.line)
+	risk.Problem = Problem{File: sanitize(file), Line: line, Field: sanitize(b.rep.originalField(at.name))}
 	risk.Problem.Message = sanitize(fmt.Sprintf(format, args...))
-	b.warnf(steps, "%s", risk.message())
-	note := &(*b.rep.notes)[len(*b.rep.notes)-1]
-	note.IsRisk = true
-	risk.Problem.File = note.File
-	risk.Problem.Line = note.Line
-	risk.Problem.Field = note.Field
+	b.add(risk)
+}
+
+// add records a risk and its warning, unless the deployment has a risk with the same key.
+func (b riskFinder) add(risk Risk) {
+	if len(b.d.Risks) == maxRisks || b.d.Risks.Has(risk.Key) {
+		return
+	}
+	p := risk.Problem
+	note := Note{File: p.File, Line: p.Line, Field: p.Field, Message: risk.message(), Warning: true, IsRisk: true}
+	*b.rep.notes = append(*b.rep.notes, note)
 	b.d.Risks = append(b.d.Risks, risk)
 }
 
 // Risks lists the risks of one revision.
 type Risks []Risk
+
+// Has reports whether the list has a risk with the given key.
+func (rs Risks) Has(key string) bool {
+	return slices.ContainsFunc(rs, func(r Risk) bool { return r.Key == key })
+}
 
 // AddedTo returns the risks that none of the other revisions has. Those revisions may be nil. It omits a folder that
 // hides their data, because hiddenDataProblems refuses that whatever the choice.
@@ -106,8 +158,10 @@ func (c *conflictResolver) riskProblems(d *Deployment) (problems Problems) {
 	if d == nil || !c.terms.RefusesRisks {
 		return nil
 	}
+	production := Production{cmp.Or(c.revisions[d.Folder], c.running[d.Folder])}
 	was := cmp.Or(c.running[d.Name], c.running[d.Folder])
-	added := d.Risks.AddedTo(was, c.terms.Gone[c.terms.Renamed[d.Name]])
+	former := c.terms.Gone[c.terms.Renamed[d.Name]]
+	added := production.AddRisksTo(d).Risks.AddedTo(production.AddRisksTo(was), production.AddRisksTo(former))
 	for _, r := range added[:min(len(added), maxProblems)] {
 		problem := r.Problem
 		problem.Message = "refused: " + r.message()

@@ -8,13 +8,25 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // maxAuthHeaders is the maximum number of headers that forward auth copies to a request.
 const maxAuthHeaders = 32
 
-// readAuth reads a route's auth field. checkRouteAuth later resolves the names in it.
-func readAuth(v *value, name string, rep *report) *RouteAuth {
+// readAuth reads a route's auth field, which is `none` or a login.
+func (r *overlayRoute) readAuth(v *value, name string, rep *report) {
+	rep.expect(name, yamlschema.Of(yamlschema.String))
+	if r.isPublic = v.scalar == "none"; r.isPublic {
+		rep.refuseIfLegacy(v.line, name)
+		return
+	}
+	r.Auth = readLogin(v, name, rep)
+}
+
+// readLogin reads the mapping form of auth. checkRouteAuth later resolves the names in it.
+func readLogin(v *value, name string, rep *report) *RouteAuth {
 	auth := &RouteAuth{}
 	methods := map[string]func(entry, string){
 		"basic":   func(e entry, name string) { auth.Basic, _ = rep.text(e.value, name) },

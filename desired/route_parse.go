@@ -42,6 +42,8 @@ type overlayRoute struct {
 	name  string         // "routes[0]"
 	lines map[string]int // the line of each field that is set
 	valid bool           // the route passed the checks of its own fields
+	// isPublic is set by `auth: none`.
+	isPublic bool
 	// options becomes Route.Options once the environment's files are known.
 	options overlayOptions
 }
@@ -82,7 +84,7 @@ func (r *overlayRoute) readers(rep *report) map[string]func(entry, string) {
 		"idle_timeout": func(e entry, name string) { r.IdleTimeout = readTimeout(e.value, name, rep) },
 		"max_body":     func(e entry, name string) { r.MaxBody = readMaxBody(e.value, name, rep) },
 		"allow":        func(e entry, name string) { r.Allow = readAllow(e.value, name, rep) },
-		"auth":         func(e entry, name string) { r.Auth = readAuth(e.value, name, rep) },
+		"auth":         func(e entry, name string) { r.readAuth(e.value, name, rep) },
 	}
 	for name, flag := range map[string]*bool{"strip_path": &r.StripPath, "proxy_protocol": &r.ProxyProtocol, "local_first": &r.LocalFirst} {
 		readers[name] = func(e entry, name string) { *flag = rep.boolean(e.value, name) }
@@ -106,7 +108,10 @@ func (r *overlayRoute) checkFields(rep *report) {
 	case !domain && !listen:
 		rep.addf(r.Line, r.name, "either domain (HTTP) or listen (TCP) must be set")
 	case listen:
-		r.refuseFields(rep, "only allowed with a domain", "path", "strip_path", "tls", "scheme", "timeout", "max_body", "auth")
+		r.refuseFields(rep, "only allowed with a domain", "path", "strip_path", "tls", "scheme", "timeout", "max_body")
+		if !r.isPublic {
+			r.refuseFields(rep, "only allowed with a domain", "auth")
+		}
 		r.refuseFields(rep, "only allowed with a domain", optionFields...)
 	default:
 		r.refuseFields(rep, "only allowed with listen", "idle_timeout", "proxy_protocol")

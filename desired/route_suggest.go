@@ -47,6 +47,9 @@ func (b *builder) replaceOtherProxies(d *Deployment) {
 	for i := range d.Routes {
 		in.RoutedDomains = append(in.RoutedDomains, d.Routes[i].Domain)
 	}
+	if len(d.Routes) > 0 {
+		riskFinder{b, d}.findProxyRisks(proxyimport.Promises(in, ProxyRules()))
+	}
 	uncovered, proxied := proxyimport.StillProxied(in, ProxyRules())
 	switch {
 	case len(proxied) == 0:

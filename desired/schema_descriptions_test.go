@@ -167,7 +167,7 @@ var overlayDescriptions = map[string]string{
 
 	"routes":                        "Makes services reachable from outside the cluster. A route has either domain (HTTP) or listen (TCP).",
 	"routes[].allow":                "The addresses and prefixes of the clients that may use the route. The default is all clients.",
-	"routes[].auth":                 "The login that clients must pass. Set exactly one method.",
+	"routes[].auth":                 "The login that clients must pass. Set exactly one method, or write none for a route that is open on purpose.",
 	"routes[].auth.basic":           "The name of a secret that holds an encrypted htpasswd file with bcrypt hashes.",
 	"routes[].auth.cors_origins":    "The origins whose CORS preflight requests need no login, such as https://app.example.com.",
 	"routes[].auth.forward":         "A service that admits or refuses each request, such as Authelia or oauth2-proxy.",

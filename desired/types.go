@@ -53,6 +53,8 @@ type Deployment struct {
 	FoundBackups []Volume `json:",omitempty"`
 	// Risks lists the risks that the files have not answered.
 	Risks Risks `json:"-"`
+	// PublicRoutes holds the keys of the routes with `auth: none`, which affects only Risks.
+	PublicRoutes []string `json:"-"`
 	// Routes are the ingress routes, sorted by domain, path and port.
 	Routes []Route `json:",omitempty"`
 	// RouteSecrets are the user-supplied certificates of the routes, sorted by name.

@@ -39,8 +39,10 @@ type value struct {
 	variable string
 	// template is the text of a service's image before interpolation.
 	template string
-	entries  []entry
-	items    []*value
+	// unexpanded is the text of a compose file's scalar before interpolation, or "" if it has no $.
+	unexpanded string
+	entries    []entry
+	items      []*value
 }
 
 // The YAML tags with which a compose file removes or replaces a value from an earlier file.

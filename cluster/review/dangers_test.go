@@ -31,7 +31,7 @@ volumes:
 	"jaco.yaml": `routes:
   - {domain: shop.example.com, service: web, port: 80}
   - {domain: shop.example.com, path: /admin, service: web, port: 80, auth: {forward: {service: login, port: 9000, path: /check}}}
-  - {domain: office.example.com, service: web, port: 80, allow: [192.0.2.0/24]}
+  - {domain: office.example.com, service: web, port: 81, allow: [192.0.2.0/24]}
 `,
 }
 
@@ -63,7 +63,7 @@ func TestUndoneRestoreNamesTheHiddenWrites(t *testing.T) {
 func TestDangers(t *testing.T) {
 	const (
 		login       = ", auth: {forward: {service: login, port: 9000, path: /check}}"
-		officeRoute = "  - {domain: office.example.com, service: web, port: 80, allow: [192.0.2.0/24]}\n"
+		officeRoute = "  - {domain: office.example.com, service: web, port: 81, allow: [192.0.2.0/24]}\n"
 		dataBackup  = `x-jaco-backup: {schedule: "0 3 * * *"}`
 	)
 	for _, tc := range []struct {
@@ -73,9 +73,9 @@ func TestDangers(t *testing.T) {
 	}{
 		{"a variable changes", []string{"MODE: live", "MODE: test"}, nil},
 		{"a service without data gets another image", []string{"nginx:1.27", "nginx:1.28"}, nil},
-		{"a protected route is added", []string{"routes:\n", "routes:\n  - {domain: new.example.com, service: web, port: 80" + login + "}\n"}, nil},
+		{"a protected route is added", []string{"routes:\n", "routes:\n  - {domain: new.example.com, service: web, port: 82" + login + "}\n"}, nil},
 		{
-			"an open route is added", []string{"routes:\n", "routes:\n  - {domain: new.example.com, service: web, port: 80}\n"},
+			"an open route is added", []string{"routes:\n", "routes:\n  - {domain: new.example.com, service: web, port: 82}\n"},
 			[]string{"route new.example.com/ exposes service web without a login"},
 		},
 		{"a login is removed", []string{login, ""}, []string{"route shop.example.com/admin no longer requires a login"}},

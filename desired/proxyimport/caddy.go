@@ -105,6 +105,7 @@ func (s *caddySite) routes(owner string, rules *Rules) (site proxyRoute, proxied
 		case deny != nil && s.restrictByMatcher(&site, deny[1]+deny[2], "not", "remote_ip"):
 		case !site.applyCaddyOption(d, owner, blocks):
 			site.block("the label " + rules.Quote(d.label))
+			site.mayRestrict = site.mayRestrict || len(d.line) > maxTraefikRule || restrictingDirective.MatchString(d.line)
 		case isProxy:
 			proxyOption = d.label
 		}

@@ -25,6 +25,7 @@ var (
 // nginxProxyRoutes returns the routes of nginx-proxy's environment variables.
 func nginxProxyRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
 	files := nginxProxyFiles(services, rules)
+	hasPasswords := slices.ContainsFunc(services, mountsPasswords)
 	for _, s := range services {
 		env := map[string]string{}
 		maps.Copy(env, s.Environment)
@@ -50,6 +51,7 @@ func nginxProxyRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
 			}
 		}
 		r.block(files)
+		r.mayRestrict = env["NETWORK_ACCESS"] == "internal" || hasPasswords
 		if r.obstacle == "" { // an untranslatable setting may protect the whole host, so do not narrow its route to a path
 			r.setPath(env["VIRTUAL_PATH"])
 		}
@@ -59,6 +61,12 @@ func nginxProxyRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
 		}
 	}
 	return routes
+}
+
+// mountsPasswords reports whether a service mounts the password files of nginx-proxy.
+func mountsPasswords(s Service) bool {
+	isPasswords := func(target string) bool { return strings.HasPrefix(target, "/etc/nginx/htpasswd") }
+	return strings.Contains(s.Image, proxyNginx) && slices.ContainsFunc(s.MountTargets, isPasswords)
 }
 
 // nginxProxyFiles looks for a mounted file that may hold nginx-proxy access rules for any host. It

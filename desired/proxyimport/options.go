@@ -65,6 +65,7 @@ func (r *proxyRoute) requireForwardAuth(address string, headers []string) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" || u.User != nil || !plainHeaderValue.MatchString(address) {
 		r.block("the address of the auth service")
+		r.mayRestrict = true
 		return
 	}
 	r.forward = &forwardAuth{service: u.Hostname(), path: u.RequestURI(), headers: headers}

@@ -106,6 +106,7 @@ type proxyRoute struct {
 	plainHTTP   bool           // the proxy is known to serve the route without TLS
 	toHTTPS     bool           // the proxy redirects plain HTTP
 	allow       []netip.Prefix // nil allows all clients
+	mayRestrict bool           // see Promise.MayRestrict
 	priority    int            // the proxy uses the matching route with the highest priority
 	proxyOptions
 	hostDetails
@@ -141,6 +142,7 @@ func (r *proxyRoute) restrict(ranges []string) {
 		}
 		if err != nil || prefix.Addr().Is4In6() || len(ranges) > maxProxyRoutes {
 			r.block("the IP allow list")
+			r.mayRestrict = true
 			return
 		}
 		prefixes = append(prefixes, prefix.Masked())

@@ -211,12 +211,14 @@ func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefik
 		options := middlewares[name]
 		if options == nil {
 			r.block("the middleware " + r.rules.Quote(names[i]) + " (defined elsewhere)")
+			r.mayRestrict = r.mayRestrict || mayRestrictByName(name)
 		}
 		for _, option := range slices.Sorted(maps.Keys(options)) {
 			if option == "chain.middlewares" {
 				names = append(names, commaList(options[option])...)
 			} else if !r.applyTraefikOption(name, option, options) {
 				r.block("the option " + r.rules.Quote(option) + " of middleware " + r.rules.Quote(names[i]))
+				r.mayRestrict = r.mayRestrict || restrictingOption.MatchString(option)
 			}
 		}
 		if d.wholeHost && hasSection(options, "headers") {

@@ -42,22 +42,3 @@ func TestPlanOfAdoptedStacks(t *testing.T) {
 		}
 	}
 }
-
-func TestPlanWarnsOfNamesThatReachProduction(t *testing.T) {
-	const onShared = "networks: {default: {external: true, name: shared}}\n"
-	policy := environmentTrust + "allow: [{deployment: '*', environments: [prod, staging], privileges: ['network:shared']}]\n"
-	base := fleet{
-		"trust.yaml": policy, "cluster.yaml": "networks: {shared: {}}\n",
-		"deployments/shop/compose.yaml":  "services: {db: {image: db}}\n" + onShared,
-		"deployments/shop/env/prod/.env": "A=1\n", "deployments/shop/env/staging/.env": "A=1\n",
-	}
-	worker := fleet{"deployments/worker/compose.yaml": one + onShared, "deployments/worker/env/staging/.env": "A=1\n"}
-	const warning = "in worker@staging, the name db.shop resolves to shop@prod"
-	if p := planEnvironments(t, base, worker, "prod", "staging"); !strings.Contains(strings.Join(p.Warnings, "\n"), warning) {
-		t.Errorf("the warnings %q lack %q", p.Warnings, warning)
-	}
-	switched := fleet{"trust.yaml": strings.Replace(policy, "version: 1", "version: 2", 1) + "service_names: environment\n"}
-	if p := planEnvironments(t, base.with(worker), switched, "prod", "staging"); strings.Contains(strings.Join(p.Warnings, "\n"), warning) {
-		t.Errorf("the advice has not ended the warning: %q", p.Warnings)
-	}
-}

@@ -13,10 +13,8 @@ func TestPlanWarnsAboutNewRisks(t *testing.T) {
 		amber   = "deployments/wiki/env/amber/jaco.yaml"
 		guest   = "preview: {reach: []}\n"
 		allow   = ", allow: [192.0.2.0/24]"
-		login   = ", auth: {forward: {service: web, port: 81}}"
 		admin   = "wiki.test, path: /admin" + allow
 		job     = "jobs: {mail: {image: mail, triggers: {schedule: ['* * * * *']}}}\n"
-		proxies = "ingress: {trusted_proxies: [10.0.0.0/8]}\n"
 	)
 	web := func(fields string) string { return "services: {web: {image: web, " + fields + "}}\n" }
 	routes := func(domains ...string) string {
@@ -27,7 +25,6 @@ func TestPlanWarnsAboutNewRisks(t *testing.T) {
 		compose:      web(""), prod: "{}", staging: "{}", amber: guest,
 		"deployments/blog/compose.yaml": web(""), "deployments/blog/env/prod/jaco.yaml": "{}",
 	}
-	mailHost := web("environment: {SMTP_HOST: '${MAIL:-mail.test}'}")
 	clash := fleet{amber: guest + routes("amber.test"), "deployments/blog/env/amber/jaco.yaml": guest + routes("amber.test")}
 	const override = "deployments/wiki/env/amber/compose.override.yaml"
 	const withOverride = "files: [compose.yaml, compose.override.yaml]\n"
@@ -47,30 +44,11 @@ func TestPlanWarnsAboutNewRisks(t *testing.T) {
 		"replicated service": {limited, fleet{compose: threeWorkers}, "worker runs 3 replicas in wiki@amber\nAdd `{name: worker, replicas: 1}`"},
 		"single replica":     {limited, fleet{compose: threeWorkers, amber: guest + withOverride + "services: [{name: worker, replicas: 1}]"}, ""},
 		"old job":            {fleet{compose: web("") + job}, fleet{compose: web("init: true") + job}, ""},
-		"new variable":       {nil, fleet{compose: mailHost}, "SMTP_HOST=mail.test may point at production, and is inherited by wiki@amber, wiki@staging\n"},
-		"own variable":       {fleet{compose: mailHost}, fleet{"deployments/wiki/env/staging/.env": "MAIL=trap.test"}, ""},
-		"old variable":       {fleet{compose: mailHost}, fleet{compose: mailHost + "# edited"}, ""},
-		"harmless variable":  {nil, fleet{compose: web("environment: {A: b, API_URL: 'http://web'}")}, ""},
 		"wide reach":         {fleet{amber: "preview: true"}, fleet{compose: web("init: true")}, "your LAN from wiki@amber\n"},
 		"reach of another":   {fleet{amber: "preview: true"}, fleet{prod: routes("wiki.test")}, ""},
-		"second domain":      {nil, fleet{prod: routes("wiki.test", "www.wiki.test", admin)}, "wiki/web:80/admin is protected on one route, but open through www.wiki.test/\n"},
 		"known domain":       {fleet{prod: routes("www.wiki.test", admin)}, fleet{compose: web("init: true")}, ""},
-		"both protected":     {nil, fleet{prod: routes("wiki.test", "www.wiki.test", admin, "www."+admin)}, ""},
-		"redirect":           {nil, fleet{prod: routes("wiki.test, redirect_from: [www.wiki.test]", admin)}, ""},
-		"other path":         {nil, fleet{prod: routes("a.test, path: /ad", admin)}, ""},
-		"open-ended path":    {nil, fleet{prod: routes("a.test, path: /ad*", admin)}, "open through a.test/ad*"},
-		"stripped path":      {nil, fleet{prod: routes("wiki.test, path: /v1, strip_path: true", admin)}, "open through wiki.test/v1"},
-		"TCP route":          {nil, fleet{prod: strings.Replace(routes("x", admin), "domain: x", "listen: 81/tcp", 1)}, "open through 81/tcp"},
-		"host port":          {fleet{prod: routes(admin), staging: "", amber: ""}, fleet{compose: web("ports: ['81:80']")}, "open through host port 81"},
-		"loopback port":      {fleet{prod: routes(admin), staging: "", amber: ""}, fleet{compose: web("ports: ['127.0.0.1:81:80']")}, ""},
-		"only in production": {fleet{staging: routes("s.test"), amber: guest + routes("a.test")}, fleet{prod: routes(admin)}, "has `allow` in wiki@prod, but not in wiki@amber, wiki@staging\n"},
+		"only in production": {fleet{staging: routes("s.test")}, fleet{prod: routes(admin)}, "of wiki@prod protects, in wiki@staging\n"},
 		"also in staging":    {nil, fleet{prod: routes(admin), staging: routes("s.wiki.test", "s."+admin)}, ""},
-		"trusted pool":       {nil, fleet{"cluster.yaml": proxies}, "trusted_proxies has 10.0.0.0/8"},
-		"known proxies":      {fleet{"cluster.yaml": proxies}, fleet{"cluster.yaml": proxies + "# edited"}, ""},
-		"trusted proxy":      {nil, fleet{"cluster.yaml": "ingress: {trusted_proxies: [10.0.0.1]}"}, ""},
-		"first preview":      {fleet{prod: routes("wiki.test" + login), amber: ""}, fleet{amber: guest}, "forward auth cookies of wiki@prod"},
-		"no preview":         {fleet{amber: ""}, fleet{prod: routes("wiki.test" + login)}, ""},
-		"hidden cookies":     {fleet{"cluster.yaml": "ingress: {login_cookies: {id: [web.wiki]}}"}, fleet{prod: routes("wiki.test" + login)}, ""},
 		"clash":              {nil, clash, "its domain: amber.test (blog@amber, wiki@amber)\n"},
 		"clash of others":    {clash, fleet{prod: routes("wiki.test")}, ""},
 		"wildcard":           {fleet{prod: routes("'*.wiki.test', tls: 'off'")}, fleet{amber: guest + routes("a.wiki.test")}, "a.wiki.test (wiki@amber, wiki@prod)"},

@@ -1,14 +1,12 @@
 package dryrun
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // ambiguousNames warns about each service whose settings mention a name that several other deployments
@@ -46,39 +44,6 @@ func ambiguousNames(old, next map[string]*desired.Deployment, removed func(strin
 					warnings = append(warnings, fmt.Sprintf("%s/%s mentions %s, but that name does not resolve, because the deployments %s each have a service of that name "+
 						"on its networks; write %[3]s.DEPLOYMENT", d.Reference(), d.Services[i].Name, word, strings.Join(owners, ", ")))
 				}
-			}
-		}
-	}
-	return warnings
-}
-
-// namesOfProduction warns about each deployment of a further environment for which a name such as db.shop resolves to the
-// first environment, although shop also runs in the deployment's own environment. The policy may be nil.
-func namesOfProduction(all map[string]*desired.Deployment, trust *signing.Trust) (warnings []string) {
-	if trust == nil || trust.NamesInEnvironment {
-		return nil
-	}
-	type place struct{ network, environment string }
-	type provider struct{ service, folder string }
-	providers := map[place]provider{} // an example for each place
-	names := slices.Sorted(maps.Keys(all))
-	for _, name := range names {
-		counterpart, first := all[name], all[all[name].Folder]
-		for i := 0; environmentOf(counterpart) != "" && first != nil && i < len(first.Services); i++ {
-			for _, network := range sharedNetworks(first, &first.Services[i]) {
-				at := place{network, counterpart.Environment}
-				providers[at] = cmp.Or(providers[at], provider{first.Services[i].Name, first.Name})
-			}
-		}
-	}
-	for _, name := range names {
-		d := all[name]
-		for _, n := range d.Networks {
-			if p, found := providers[place{n.Engine, environmentOf(d)}]; found && p.folder != d.Folder {
-				warnings = append(warnings, fmt.Sprintf("in %s, the name %s.%s resolves to %s, although %[3]s also runs in %[5]s; "+
-					"to keep names in their environment, add `service_names: environment` to trust.yaml",
-					d.Reference(), p.service, p.folder, all[p.folder].Reference(), d.Environment))
-				break
 			}
 		}
 	}

@@ -279,7 +279,7 @@ func TestNewEnvironmentsGetTheirSecretsAndTheAuthorsApproval(t *testing.T) {
 	out = m.As("root").AtTerminal(
 		t.Context(),
 		person,
-		strings.Fields("bootstrap environment add shop a b --preview --sign")...)
+		strings.Fields("bootstrap environment add shop a b --preview --share-cookies --sign")...)
 	wantParts(t, out, "Next, ", "!error")
 	if len(prompts) != 2 ||
 		slices.ContainsFunc(prompts, func(p string) bool { return !strings.Contains(p, "@previews") }) {

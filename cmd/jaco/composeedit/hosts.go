@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/proxyimport"
 )
 
 // Hosts maps the domains of production, in lower case, to the domains of a new environment.
@@ -47,4 +48,43 @@ func (h Hosts) Assignments(text []byte) (lines []string) {
 		}
 	}
 	return lines
+}
+
+// Mentions lists the mounted files and the routes of a new environment that name one of production's domains, or a host
+// below it that is none of the environment's own domains.
+func Mentions(d *desired.Deployment, own, production []string) (places []string) {
+	isProduction := func(host string) bool {
+		isParent := func(domain string) bool { return strings.HasSuffix("."+host, "."+strings.TrimPrefix(domain, "*.")) }
+		return !slices.Contains(own, host) && slices.ContainsFunc(production, isParent)
+	}
+	mentions := func(text string) bool { return slices.ContainsFunc(proxyimport.DomainsIn(text), isProduction) }
+	for i := range d.Services {
+		for _, m := range d.Services[i].Container.Mounts {
+			if slices.ContainsFunc(m.Files, func(file desired.File) bool { return mentions(file.Data) }) {
+				places = append(places, d.Services[i].Name+": "+m.Source)
+			}
+		}
+	}
+	for i := range d.Routes {
+		if r := &d.Routes[i]; slices.ContainsFunc(optionValues(r), mentions) {
+			places = append(places, "the route "+r.Key()+": a header or the login")
+		}
+	}
+	return places
+}
+
+// optionValues returns the options of a route that can hold an address.
+func optionValues(r *desired.Route) (values []string) {
+	if r.Options != nil {
+		for _, header := range slices.Concat(r.Options.Headers, r.Options.RequestHeaders) {
+			values = append(values, header.Value)
+		}
+	}
+	if r.Auth != nil && r.Auth.CORS != nil {
+		values = append(values, r.Auth.CORS.Origins...)
+	}
+	if r.Auth != nil && r.Auth.Forward != nil {
+		values = append(values, r.Auth.Forward.Path)
+	}
+	return values
 }

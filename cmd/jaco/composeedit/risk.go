@@ -1,6 +1,7 @@
 package composeedit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -23,26 +24,48 @@ type RiskAnswer struct {
 	Edit        desired.RiskEdit
 }
 
-// Apply returns the edited files. It edits the last compose file, which for an environment is that environment's file.
+// Apply returns the edited files.
 func (a *RiskAnswer) Apply(files Files) (Files, error) {
 	folder := &Restore{Deployment: a.Deployment, Prefix: a.Prefix, Environment: a.Environment}
-	before, err := folder.compile(files)
-	if err != nil {
-		return nil, err
-	}
 	files = maps.Clone(files)
-	file, err := folder.lastFile(files)
-	if err != nil {
+	if err := a.write(folder, files); err != nil {
 		return nil, err
-	}
-	if files[file], err = edit(files[file], func(d *document) { d.answerRisk(before, a.Edit) }); err != nil {
-		return nil, fmt.Errorf("edit %s: %w", path.Join(a.Prefix, file), err)
 	}
 	after, err := folder.compile(files)
-	if err != nil || slices.ContainsFunc(after.Risks, func(r desired.Risk) bool { return r.Key == a.Key }) {
+	if err != nil || after.Risks.Has(a.Key) {
 		return nil, errors.Join(fmt.Errorf("the edit would not have the intended effect on %s", a.Prefix), err)
 	}
 	return files, nil
+}
+
+// write edits a route in its own file. Any other edit goes to the last compose file, which for an environment is that
+// environment's file.
+func (a *RiskAnswer) write(folder *Restore, files Files) error {
+	switch e := a.Edit.(type) {
+	case desired.OpenRoute:
+		return editRoute(files, a.Prefix, e.Route, (*document).openRoute)
+	case desired.ProtectRoute:
+		protection, err := protectionOf(files, a.Prefix, e)
+		if err != nil {
+			return err
+		}
+		return editRoute(files, a.Prefix, e.Route, func(d *document, routes *yaml.Node, at int) {
+			d.protectRoute(routes, at, e.Path, protection)
+		})
+	}
+	before, err := folder.compile(files)
+	if err != nil {
+		return err
+	}
+	file, err := folder.lastFile(files)
+	if err != nil {
+		return err
+	}
+	before = cmp.Or(before.WhenOpen, before)
+	if files[file], err = edit(files[file], func(d *document) { d.answerRisk(before, a.Edit) }); err != nil {
+		return fmt.Errorf("edit %s: %w", path.Join(a.Prefix, file), err)
+	}
+	return nil
 }
 
 func (d *document) answerRisk(before *desired.Deployment, answer desired.RiskEdit) {
@@ -53,6 +76,25 @@ func (d *document) answerRisk(before *desired.Deployment, answer desired.RiskEdi
 		d.addLeaveData(before.Service(e.Service), e.Target)
 	case desired.ShareVolume:
 		d.set(d.mapping(d.mapping(d.root, "volumes"), e.Volume), "x-jaco-shared", scalar(strconv.FormatBool(e.Shared)))
+	case desired.BindPort:
+		d.bindPort(before.Service(e.Service), e)
+	case desired.SetValue:
+		d.setValue(d.service(before.Service(e.Service)), e)
+	}
+}
+
+// setValue sets a service's variable, command or entrypoint.
+func (d *document) setValue(service *yaml.Node, e desired.SetValue) {
+	variables := d.unshared(service, "environment")
+	switch {
+	case e.Words != nil:
+		d.set(service, e.Field, flowList(e.Words...))
+	case e.Name == "":
+		d.set(service, e.Field, word(e.Value))
+	case variables != nil && variables.Kind == yaml.SequenceNode:
+		variables.Content = append(variables.Content, word(e.Name+"="+e.Value))
+	default:
+		d.set(d.mapping(service, e.Field), e.Name, word(e.Value))
 	}
 }
 

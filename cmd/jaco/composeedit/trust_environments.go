@@ -34,8 +34,6 @@ type Environments struct {
 	// Assign lists the environments for the entry of `clusters` with the key Cluster and the given ID. It may be empty.
 	Assign      []string
 	Cluster, ID string
-	// OwnNames sets `service_names: environment`, unless the file has that field.
-	OwnNames bool
 }
 
 // AddEnvironments adds environments to a valid trust.yaml, and does not change its version.
@@ -49,9 +47,6 @@ func AddEnvironments(text []byte, e Environments) ([]byte, error) {
 				d.set(clusters, e.Cluster, &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle, Content: []*yaml.Node{scalar("id"), id}})
 			}
 			d.addToList(d.mapping(clusters, e.Cluster), "environments", e.Assign)
-		}
-		if e.OwnNames && indexOf(d.root, "service_names") < 0 {
-			d.set(d.root, "service_names", scalar("environment"))
 		}
 	})
 }

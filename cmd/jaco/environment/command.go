@@ -23,7 +23,9 @@ type request struct {
 	names            []string
 	first            string // the name for the cluster's first environment, if it has none yet
 	preview          bool
+	shareCookies     bool
 	domains          []string
+	values           valueAnswers
 	signing          *worktree.SignFlags
 
 	hostFiles []string // the host paths that are regular files, as the nodes report them
@@ -50,10 +52,13 @@ its own domains with the same protection, and empty volumes. It inherits no
 host port, proxy label, shared network, backup or restore. Its variables and
 headers get its own domains, and its scheduled jobs run only on demand.
 
+The command asks for each value that looks like an outside address or a
+credential. A script answers with --set and --keep.
+
 A preview also gets one replica, limits for memory and processes, and access
 to public addresses only. Pull requests take any free preview, so choose names
 without numbers.`,
-		Example: "  jaco bootstrap environment add shop staging --domain staging.example.com --sign\n" +
+		Example: "  jaco bootstrap environment add shop staging --sign\n" +
 			"  jaco bootstrap environment add shop amber blue coral --preview --domain 'shop-{env}.example.net'",
 		Args: cli.UsageArgs(cobra.MinimumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,10 +66,17 @@ without numbers.`,
 			if err := r.check(); err != nil {
 				return err
 			}
+			r.values.in = cmd.InOrStdin()
+			r.values.out = cmd.OutOrStdout()
 			return r.run(cmd.Context(), cmd.OutOrStdout(), global)
 		},
 	}
-	add.Flags().StringArrayVar(&r.domains, "domain", nil, "new domain as `[OLD=]NEW`, where {env} is the environment (repeatable; default {env}.OLD)")
+	add.Flags().StringArrayVar(&r.domains, "domain", nil,
+		"new domain as `[OLD=]NEW`, where {env} is the environment (repeatable; default shop-{env}.example.com)")
+	add.Flags().StringArrayVar(&r.values.set, "set", nil,
+		"give a variable its own value, as `[SERVICE.]NAME=VALUE`, where {env} is the environment (repeatable)")
+	add.Flags().StringArrayVar(&r.values.keep, "keep", nil, "keep production's value of `[SERVICE.]NAME` (repeatable)")
+	add.Flags().BoolVar(&r.shareCookies, "share-cookies", false, "allow previews below the same domain as production")
 	add.Flags().BoolVar(&r.preview, "preview", false, "use the environments for previews of pull requests")
 	add.Flags().StringVar(&r.first, "production", "prod", "`name` for the existing environment, if the cluster has no environments yet")
 	add.Flags().StringVar(&r.repo, "repo", ".", "`directory` of the clone")

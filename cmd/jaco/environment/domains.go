@@ -15,7 +15,7 @@ import (
 // environmentPlaceholder stands for the name of the environment in --domain.
 const environmentPlaceholder = "{env}"
 
-// domainMap holds the values of --domain, by production's domain.
+// domainMap holds the new domain for each domain of production.
 type domainMap map[string]string
 
 // httpDomains returns the domains of a deployment's routes, without the redirects.
@@ -61,6 +61,12 @@ func parseDomains(values []string, production *desired.Deployment, environments 
 		}
 		m[from] = to
 	}
+	for _, domain := range old {
+		if m[domain] = cmp.Or(m[domain], proposeDomain(domain, production)); m[domain] == "" {
+			return nil, cli.Usagef("every domain below %s can receive production's cookies; choose one with --domain, "+
+				"as in --domain '%s={env}.example.net'", topDomain(domain, production), domain)
+		}
+	}
 	taken := map[string]bool{}
 	for i := range production.Routes {
 		taken[production.Routes[i].Domain] = true
@@ -75,6 +81,34 @@ func parseDomains(values []string, production *desired.Deployment, environments 
 		}
 	}
 	return m, nil
+}
+
+// topDomain returns the shortest domain of production that a domain is part of, without a leading www or *.
+func topDomain(domain string, production *desired.Deployment) string {
+	top := domain
+	for i := range production.Routes {
+		parent := strings.TrimPrefix(production.Routes[i].Domain, "*.")
+		if short := strings.TrimPrefix(parent, "www."); strings.Contains(short, ".") {
+			parent = short
+		}
+		if strings.HasSuffix(top, "."+parent) {
+			top = parent
+		}
+	}
+	return top
+}
+
+// proposeDomain returns a domain beside production's, so that it receives no cookie for a domain of production. It
+// returns "" if that domain could belong to another owner, as example-staging.com does.
+func proposeDomain(domain string, production *desired.Deployment) string {
+	top := topDomain(domain, production)
+	label, parent, _ := strings.Cut(top, ".")
+	suffix, isICANN := publicsuffix.PublicSuffix(top)
+	isPublic := isICANN || strings.Contains(suffix, ".")
+	if isPublic && parent == suffix {
+		return ""
+	}
+	return strings.TrimSuffix(domain, top) + label + "-" + environmentPlaceholder + strings.TrimPrefix(top, label)
 }
 
 // hosts returns an environment's counterparts of all domains of production. A domain that only redirects has the counterpart of its target.
@@ -101,12 +135,5 @@ func sharedSite(a, b *desired.Deployment) string {
 
 // domain returns an environment's counterpart of a domain of production.
 func (m domainMap) domain(old, environment string) string {
-	old = strings.ToLower(old)
-	if pattern, found := m[old]; found {
-		return strings.ReplaceAll(pattern, environmentPlaceholder, environment)
-	}
-	if parent, isWildcard := strings.CutPrefix(old, "*."); isWildcard {
-		return "*." + environment + "." + parent
-	}
-	return environment + "." + old
+	return strings.ReplaceAll(m[strings.ToLower(old)], environmentPlaceholder, environment)
 }

@@ -16,8 +16,8 @@ func TestEnvironmentAdd(t *testing.T) {
 	m := clitest.NewImportedTeam(t)
 	before := m.MustBeApproved("shop", false)
 	out := m.Run("", "bootstrap environment add shop staging")
-	wantParts(t, out, "shop@staging needs a DNS record for staging.api.shop.example.com, staging.shop.example.com.",
-		"web: SITE=https://staging.shop.example.com", "web: SMTP_HOST=mail.example.com",
+	wantParts(t, out, "shop@staging needs a DNS record for api.shop-staging.example.com, shop-staging.example.com.",
+		"web: SITE=https://shop-staging.example.com", "route api.shop-staging.example.com/ is open",
 		"scheduled jobs run only on demand", "!same schedule", "it has no route for 5432/tcp", "must now name shop@prod", "Production does not restart.",
 		"The review asks for the secrets", "For users.sops.txt, enter the output of: htpasswd")
 	wantParts(t, out, "it runs on production's nodes")
@@ -50,10 +50,10 @@ func TestEnvironmentAdd(t *testing.T) {
 	if len(staging.BackedUp()) > 0 || staging.Replaces != "" || slices.ContainsFunc(staging.Ignored, func(n desired.Note) bool { return n.Warning }) {
 		t.Errorf("staging has the backups %v, and the notes %v", staging.BackedUp(), staging.Ignored)
 	}
-	if admin := staging.Routes[len(staging.Routes)-1]; len(staging.Routes) != 3 || admin.Key() != "staging.shop.example.com/admin" || admin.Auth == nil || admin.Allow == nil {
+	if admin := staging.Routes[len(staging.Routes)-1]; len(staging.Routes) != 4 || admin.Key() != "shop-staging.example.com/admin" || admin.Auth == nil || admin.Allow == nil {
 		t.Errorf("staging has the routes %+v", staging.Routes)
 	}
-	wantParts(t, m.Sh("cat trust.yaml deployments/shop/env/prod/jaco.yaml"), "service_names: environment", "# The shop itself",
+	wantParts(t, m.Sh("cat trust.yaml deployments/shop/env/prod/jaco.yaml"), "# The shop itself",
 		`{paths: ["deployments/shop/env/prod/images.env"], signers: [bot, alice, root]}`)
 
 	wantParts(t, m.Run("x", "bootstrap secret deployments/shop/app.sops.env DB --environment prod"), "error: ", "deployments/shop/env/prod/app.sops.env")
@@ -66,7 +66,7 @@ func TestEnvironmentAdd(t *testing.T) {
 		t.Errorf("two secrets take %d questions", count)
 	}
 	m.WantWaiting()
-	out = m.Run("", "bootstrap environment add shop coral --preview")
+	out = m.Run("", "bootstrap environment add shop coral --preview --share-cookies")
 	wantParts(t, m.SignPrinted(out), "Value of shop/env/coral/app.sops.env DB ", "!@previews")
 	m.WantWaiting()
 	if p := m.MustBeApproved("shop--pr2", true).Preview; p == nil || p.URL != "https://pr2.example.net" {
@@ -168,10 +168,10 @@ routes:
 `,
 	}))
 	m.PushAll("root")
-	out := m.As("root").Run("", "bootstrap environment add shop qa demo --domain {env}.test")
-	replaced, inherited, _ := strings.Cut(out, "These settings are inherited")
+	out := m.As("root").Run("", "bootstrap environment add shop qa demo --domain {env}.test --set PLAIN= --set MIXED= --keep RELAY")
+	replaced, inherited, _ := strings.Cut(out, "still name a domain of production")
 	wantParts(t, replaced, "web: APP_URL=https://qa.test", "the route api.qa.test/: headers", "no route for www.shop.example.com")
-	wantParts(t, inherited, "env/{qa,demo}/override.yaml", "PLAIN", "MIXED", "SENDER", "RELAY", "the command", "the route qa.test/", "!APP_URL", "!HOOK", "!ALLOWED_HOSTS", "!api.qa.test")
+	wantParts(t, inherited, "env/{qa,demo}", "the route qa.test/", "!api.qa.test")
 	wantParts(t, out+m.Sh("cat deployments/shop/env/qa/*"), "!hunter2")
 	m.SignPrinted(out)
 	m.WantWaiting()
@@ -231,7 +231,7 @@ jobs: {mail: {image: mail, triggers: {schedule: ["0 4 * * *"]}}}
 	out = m.Run("", "bootstrap environment add shop amber --preview --domain {env}.other.co.uk")
 	wantParts(t, out, "error: ", "amber.other.co.uk (blog@amber, shop@amber)", "--domain 'shop-{env}.example.net'")
 	m.WantClean()
-	wantParts(t, m.Run("", "bootstrap environment add blog blue --preview"), "production's cookies for example.co.uk")
+	wantParts(t, m.Run("", "bootstrap environment add blog blue --preview"), "error: ", "previews below example.co.uk")
 }
 
 func TestPatchLimitsReach(t *testing.T) {

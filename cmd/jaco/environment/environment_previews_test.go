@@ -8,7 +8,7 @@ import (
 
 func TestFreePreviewIsJudgedAsIfOpen(t *testing.T) {
 	m := clitest.NewImportedTeam(t)
-	m.SignPrinted(m.Run("", "bootstrap environment add shop a --preview"))
+	m.SignPrinted(m.Run("", "bootstrap environment add shop a --preview --domain a.test"))
 	m.Propose("deployments/shop/env/a/jaco.yaml", "s,10.0.0.0/8,0.0.0.0/0,")
 	wantParts(t, m.Run("", "audit review --head pr"), "the client addresses that may use route")
 
@@ -32,7 +32,7 @@ func TestNewEnvironmentOverridesTheDomainsVariable(t *testing.T) {
 	m.SignPrinted(m.As("root").Run("", "bootstrap environment add blog staging"))
 	m.Edit("deployments/blog/.env", "s/V=1/V=2/").Push()
 	web := m.MustBeApproved("blog--staging", true).Service("web").Container
-	if web.Command[0] != "--host=staging.blog.test" || web.Environment["ASSETS"] != "https://staging.blog.test/2" {
+	if web.Command[0] != "--host=blog-staging.test" || web.Environment["ASSETS"] != "https://blog-staging.test/2" {
 		t.Errorf("staging has %v and %v", web.Command, web.Environment)
 	}
 }
@@ -41,16 +41,10 @@ func TestPreviewWithSharedForwardAuth(t *testing.T) {
 	m := clitest.NewImportedTeam(t)
 	m.Edit("trust.yaml", `s/^version: 1/version: 2/; s/env-secrets/&, "auth:login.sso"/`).Push()
 	m.Edit("deployments/shop/jaco.yaml", "s/basic: users/forward: {service: login.sso, port: 81}/").Push()
-	out := m.Run("", "bootstrap environment add shop a --preview")
+	out := m.Run("", "bootstrap environment add shop a --preview --domain a.test")
 	wantParts(t, out, "a service of this deployment, in\n   deployments/shop/env/a/jaco.yaml", "!Replace those settings")
 	m.Sh("sed -i s/login.sso/web/ deployments/shop/env/a/jaco.yaml")
 	m.SignPrinted(out)
 	m.WantWaiting()
 	m.MustBeApproved("shop--a", true)
-}
-
-func TestNewEnvironmentOfAnAuthService(t *testing.T) {
-	m := clitest.NewImportedTeam(t)
-	check(t, m.Write(map[string]string{"cluster.yaml": "ingress: {login_cookies: {session: [web.shop, web.blog]}}\n"}))
-	clitest.WantOnce(t, m.Run("", "bootstrap environment add shop staging"), "login_cookies", "web.shop--staging under login_cookies.session in cluster.yaml")
 }

@@ -197,7 +197,7 @@ func TestTwoPipelinesRunAgainAfterARevert(t *testing.T) {
 func TestBuildEndsTheWaitOfAnotherPreviewsClose(t *testing.T) {
 	m := clitest.NewPipelineTeam(t, 1, "pr2")
 	m.As("root").Sh("git branch -qu origin/main")
-	m.SignPrinted(m.Run("", "bootstrap environment add shop pr2 --preview"))
+	m.SignPrinted(m.Run("", "bootstrap environment add shop pr2 --preview --share-cookies"))
 	m.As("alice").Run("y\n", "audit review shop@pr2 --sign")
 	m.WantWaiting()
 	m.Bot("--preview 7 " + m.Build("shop/TAG", "a"))
@@ -219,7 +219,7 @@ func TestBuildEndsTheWaitOfAnotherPreviewsClose(t *testing.T) {
 func TestBotPrefersAPreviewThatDoesNotWait(t *testing.T) {
 	m := clitest.NewPipelineTeam(t, 1, "pr2")
 	m.As("root").Sh("git branch -qu origin/main")
-	m.SignPrinted(m.Run("", "bootstrap environment add shop pr2 --preview"))
+	m.SignPrinted(m.Run("", "bootstrap environment add shop pr2 --preview --share-cookies"))
 	m.As("alice").Run("y\n", "audit review shop@pr2 --sign")
 	m.PushAsGuest("deployments/shop/env/pr1/jaco.yaml", "$a# note")
 	wantParts(t, m.Bot("--preview 7 "+m.Build("shop/TAG", "a")), "uses shop@pr2")

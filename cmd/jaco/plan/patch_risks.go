@@ -43,7 +43,7 @@ func (j *patchJob) addRisks(ctx context.Context) error {
 		revisions.Environments = p.environments
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(p.refused))) {
 			if draft, isDeployment := drafts[name]; isDeployment {
-				p.addRisksOf(draft, p.runningRevision(revisions, draft))
+				p.addRisksOf(draft, p.runningRevision(revisions, draft), firstEnvironment(drafts, draft))
 			}
 		}
 	}
@@ -74,15 +74,28 @@ func (p *patchProblems) runningRevision(revisions fleet.Cluster, draft fleet.Dra
 	return nil
 }
 
-func (p *patchProblems) addRisksOf(draft fleet.Draft, running *desired.Deployment) {
+// firstEnvironment returns the deployment of a draft's folder in the cluster's first environment, or nil.
+func firstEnvironment(drafts map[string]fleet.Draft, draft fleet.Draft) *desired.Deployment {
+	first, found := drafts[draft.Folder]
+	if !found || first.Name == draft.Name {
+		return nil
+	}
+	d, _ := first.Compile() // nil for invalid files, which the plan reports
+	return d
+}
+
+func (p *patchProblems) addRisksOf(draft fleet.Draft, running, first *desired.Deployment) {
 	d, err := draft.Compile()
 	if err != nil {
 		return
 	}
-	added := d.Risks.AddedTo(running)
+	production := desired.Production{Deployment: first}
+	d = production.AddRisksTo(d)
+	added := d.Risks.AddedTo(production.AddRisksTo(running))
 	for _, r := range d.Risks {
-		isAdded := slices.ContainsFunc(added, func(other desired.Risk) bool { return other.Key == r.Key })
-		if isAdded || slices.Contains(p.refusedFields[draft.Name], r.Problem.Field) {
+		isListed := func(other desired.Risk) bool { return other.Problem.Field == r.Problem.Field }
+		isRefused := slices.Contains(p.refusedFields[draft.Name], r.Problem.Field) && !slices.ContainsFunc(added, isListed)
+		if added.Has(r.Key) || isRefused {
 			p.risks = append(p.risks, openRisk{Risk: r, unit: draft})
 		}
 	}

@@ -76,3 +76,35 @@ func TestStatusPatchAnswersRisks(t *testing.T) {
 	m.SignPrinted(notes)
 	wantParts(t, m.Run("", "status plan --offline --base HEAD~2"), "!is lost", "!own copy")
 }
+
+func TestPatchAnswersRouteRisks(t *testing.T) {
+	const (
+		site  = "  - {domain: a.test, service: web, port: 80}\n"
+		admin = "  - {domain: a.test, path: /admin, service: web, port: 80, auth: {oidc: {groups: [ops]}}}\n"
+		other = "  - domain: b.test # the old name\n    service: web\n    port: 80\n"
+		label = "labels: [\"traefik.http.routers.w.rule=Host(`a.test`)\", traefik.http.routers.w.middlewares=m, " +
+			"traefik.http.middlewares.m.ipallowlist.sourcerange=192.0.2.0/24]"
+	)
+	for name, test := range map[string]struct{ service, routes, protected, accepted string }{
+		"domain":    {"", site + admin + other, "+    auth: {oidc: {groups: [ops]}}", "+    auth: none"},
+		"port":      {"ports: ['${PORT:-81}:80', 22]", admin, "'127.0.0.1:${PORT:-81}:80', 22", "0.0.0.0:${PORT:-81}:80"},
+		"long port": {"ports: [{target: 80}]", admin, "host_ip: 127.0.0.1", "host_ip: 0.0.0.0"},
+		"variable":  {"ports: ['81:${PORT:-80}']", admin, "127.0.0.1:81:80", "0.0.0.0:81:80"},
+		"label":     {label, site, "192.0.2.0/24", "auth: none"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newPatchTeam(t, patchLayouts["plain"])
+			for flags, want := range map[string]string{"": test.protected, " --choose 2": test.accepted} {
+				check(t, m.Write(map[string]string{
+					"deployments/blog/compose.yaml": "services:\n  web: {image: web, " + test.service + "}\n",
+					"deployments/blog/jaco.yaml":    "routes:\n" + test.routes,
+				}))
+				out, _ := m.Streams("status plan --offline")
+				wantParts(t, out, "refused", "plan --offline --patch")
+				m.ApplyPatch("status plan --offline --patch" + flags)
+				wantParts(t, strings.ReplaceAll(m.Sh("sed s/^/+/ deployments/blog/*"), `"`, ""), want)
+				wantParts(t, m.Run("", "status plan --offline"), "!refused", "!error")
+			}
+		})
+	}
+}

@@ -19,7 +19,7 @@ func TestSecretForAllPreviews(t *testing.T) {
 	m := clitest.NewImportedTeam(t)
 	wantParts(t, m.Run("x", "bootstrap secret "+previewsFolder+"a.sops.txt"), "has no preview environment")
 	m.SignPrinted(m.Run("", "bootstrap environment add shop previews"))
-	m.SignPrinted(m.Run("", "bootstrap environment add shop a b --preview"))
+	m.SignPrinted(m.Run("", "bootstrap environment add shop a b --preview --share-cookies"))
 	values := func(environment string) map[string]string {
 		file := m.ParseSecret("deployments/shop/env/" + environment + "/app.sops.env")
 		return rig.Must[map[string]string](t)(clitest.OpenAs(t, "shop--"+environment, file).Variables())

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/jaco-sh/jaco/cluster/fleet"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -78,10 +80,39 @@ func importHost(t *testing.T, files map[string]string, o Options) (*Result, stri
 		text += fmt.Sprintf("loss [%s] %s\n", loss.Domain, loss.Text)
 	}
 	for _, s := range result.Stacks {
+		wantNoRisks(t, result, s.Deployment)
 		_, routes, _ := strings.Cut(string(result.Files["deployments/"+s.Deployment+"/jaco.yaml"].Data), "routes:\n")
 		text += fmt.Sprintln(s.Deployment, s.Problems) + strings.NewReplacer(`"`, "", " tls: off,", "", "  - ", s.Deployment+": ").Replace(routes)
 	}
 	return result, text
+}
+
+// wantNoRisks checks that the first revision of an imported deployment is not refused for a risk.
+func wantNoRisks(t *testing.T, result *Result, name string) {
+	t.Helper()
+	folder := fstest.MapFS{}
+	for path, file := range result.Files {
+		if inside, found := strings.CutPrefix(path, "deployments/"+name+"/"); found {
+			folder[inside] = &fstest.MapFile{Data: file.Data}
+		}
+	}
+	if len(folder) == 0 { // the stack is left out
+		return
+	}
+	for _, risk := range rig.Must[*desired.Deployment](t)(fleet.NewDraft(folder, name, name, "").Compile()).Risks {
+		t.Errorf("%s is refused: %s", name, risk.Problem)
+	}
+}
+
+func TestImportKeepsAndListsBypasses(t *testing.T) {
+	labels := []string{"R.in.rule=Host('in.example.com')", "R.in.middlewares=login", routeUsers}
+	compose := strings.Replace(site("shop", labels...), "    labels:", "    ports: ['8080:80']\n    labels:", 1)
+	_, text := importHost(t, map[string]string{"shop/compose.yaml": compose}, Options{})
+	for _, want := range []string{"port: 80, auth: none}", "shop.example.com/ is open", "published on all addresses"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("want %q in:\n%s", want, text)
+		}
+	}
 }
 
 func lostDomains(result *Result) (lost []string) {

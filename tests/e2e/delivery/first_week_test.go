@@ -82,7 +82,8 @@ func release(tag string, env map[string]string) string {
 }
 
 func adminRoutes(auth string) string {
-	return "files: [compose.yaml, login.yaml]\n" + route(prodHost) + "  - {domain: " + prodHost + ", path: /admin, strip_path: true, service: web, port: 8080, tls: off" + auth + "}\n"
+	open := strings.Replace(route(prodHost), "{domain:", "{auth: none, domain:", 1)
+	return "files: [compose.yaml, login.yaml]\n" + open + "  - {domain: " + prodHost + ", path: /admin, strip_path: true, service: web, port: 8080, tls: off" + auth + "}\n"
 }
 
 // publish pushes a commit as alice, and waits until both nodes have accepted it.

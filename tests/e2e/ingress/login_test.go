@@ -38,10 +38,10 @@ allow:
 `
 
 const loginRoutes = `routes:
-  - {domain: open.example.com, tls: off, service: web, port: 8080}
-  - {domain: basic.example.com, tls: off, service: web, port: 8080}
+  - {domain: open.example.com, tls: off, service: web, port: 8080, auth: none}
+  - {domain: basic.example.com, tls: off, service: web, port: 8080, auth: none}
   - {domain: basic.example.com, path: /admin, strip_path: true, tls: off, service: web, port: 8080, auth: {basic: users}}
-  - {domain: forward.example.com, tls: off, service: web, port: 8080}
+  - {domain: forward.example.com, tls: off, service: web, port: 8080, auth: none}
   - domain: forward.example.com
     path: /admin
     strip_path: true

@@ -26,7 +26,7 @@ const (
   web:
     image: ` + stage.PeerImage + `
     pull_policy: never
-    ports: ["8081:8080"]
+    ports: ["0.0.0.0:8081:8080"]
     cpuset: "CORE"
     deploy: {mode: global, update_config: {monitor: 1s}}
   store:
@@ -37,7 +37,7 @@ const (
     deploy: {mode: global, update_config: {monitor: 1s}}
 `
 	productionRoutes = `routes:
-  - {domain: shop.test, service: web, port: 8080, tls: "off"}
+  - {domain: shop.test, service: web, port: 8080, tls: "off", auth: none}
   - {domain: private.test, service: web, port: 8080, tls: "off", allow: [10.0.0.0/8]}
   - {listen: 5432/tcp, service: web, port: 8080, allow: [10.0.0.0/8]}
 `
@@ -56,7 +56,7 @@ const (
     cpuset: "CORE"
     deploy: {mode: global, update_config: {monitor: 1s}}
 `
-	previewRoutes = `routes: [{domain: pr1.test, service: web, port: 8080, tls: "off"}]`
+	previewRoutes = `routes: [{domain: pr1.test, service: web, port: 8080, tls: "off", auth: none}]`
 )
 
 // TestPreviewIsAGuest runs production and a preview on each of two nodes. Production must lose no request or container.

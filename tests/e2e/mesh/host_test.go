@@ -49,7 +49,7 @@ func (f *trial) site(api int, version string) map[string]string {
 		stage.Path("site"): "services:\n" + f.on(0, "app", "front", "") + f.on(0, "vault", "sealed", "") +
 			f.on(api, "api", "front", "    environment: {VERSION: '"+version+"'}\n") + "networks: {front: {}, sealed: {internal: true}}\n",
 		"deployments/site/jaco.yaml": fmt.Sprintf(`routes:
-  - {domain: open.example.com, service: api, port: 8080, tls: "off"}
+  - {domain: open.example.com, service: api, port: 8080, tls: "off", auth: none}
   - {domain: pool.example.com, service: api, port: 8080, tls: "off", allow: [10.64.0.0/10]}
   - {domain: lan.example.com, service: api, port: 8080, tls: "off", allow: [%s]}
   - {listen: 5000/tcp, service: api, port: 7007}

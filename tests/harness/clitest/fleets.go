@@ -56,7 +56,7 @@ var importedShop = map[string]string{
     image: shop:${TAG}
     x-jaco-update: {tag: set}
     ports: ["8080:80"]
-    environment: {DATABASE_URL: "postgres://app:${DB}@db/app", SITE: "https://shop.example.com", SMTP_HOST: mail.example.com, CACHE_HOST: db, VIRTUAL_HOST: shop.example.com}
+    environment: {DATABASE_URL: "postgres://app:${DB}@db/app", SITE: "https://shop.example.com", CACHE_HOST: db, VIRTUAL_HOST: shop.example.com}
     labels: ["traefik.http.routers.shop.rule=Host(` + "`shop.example.com`" + `)", "team=a$$b"]
     volumes: ["/srv/uploads:/uploads", "/etc/localtime:/etc/localtime:ro", "cache:/cache"]
     networks: [default, proxy]
