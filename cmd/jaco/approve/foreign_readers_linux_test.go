@@ -57,7 +57,7 @@ func TestOtherEnvironmentGetsNoSecret(t *testing.T) {
 
 func TestPreviewGetsNoSecret(t *testing.T) {
 	m := clitest.NewImportedTeam(t)
-	m.Type("bootstrap environment add shop a b --preview --sign")
+	wantParts(t, m.Type("bootstrap environment add shop a b --preview --domain '{env}.example.net' --sign"), "!error")
 	const file = "deployments/shop/env/a/key.sops.txt"
 	wantParts(t, m.Run("value", "bootstrap secret "+file+" --age "+recipientOf(m, "shop@b")), "the key of shop@b")
 	m.Sh("cp deployments/shop/env/b/users.sops.txt " + file)
