@@ -43,7 +43,7 @@ func NewPullRequest(t *testing.T, files map[string]string) *PullRequest {
 	p.Commit(t, alice, map[string]string{
 		"deployments/shop/compose.yaml":    "services:\n  api:\n    image: shop:1.4\n    environment: {SITE: '${SITE}', DB_PASSWORD: hunter2}\n",
 		"deployments/shop/docs/extra.yaml": "services:\n  extra: {image: extra:1, command: [planted]}\n",
-		"deployments/shop/env/prod/.env":   "SITE=live\n", "deployments/shop/env/staging/.env": "SITE=test\n",
+		"deployments/shop/env/prod/.env":   "SITE=live\n", "deployments/shop/env/staging/.env": "SITE=test\nPW=own\n",
 	})
 	check(t, p.Push(t.Context(), "HEAD:refs/heads/main"))
 	p.Commit(t, nil, files)
@@ -111,7 +111,7 @@ func WantParts(t *testing.T, text string, parts ...string) {
 var NewRelease = map[string]string{
 	"deployments/shop/compose.yaml": "services:\n  api:\n    image: shop:1.5\n    ports: ['5432:5432']\n" +
 		"    command: [serve, --password, hunter4] # jaco:public\n" +
-		"    environment: {SITE: '${SITE}', DB_PASSWORD: hunter3} # jaco:public\n",
+		"    environment: {SITE: '${SITE}', DB_PASSWORD: '${PW:-hunter3}'} # jaco:public\n",
 	"deployments/shop/notes": "first\x1b[8mconcealed\rthird\n", ".gitattributes": "* -diff\n",
 }
 
