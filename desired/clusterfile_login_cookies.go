@@ -46,11 +46,10 @@ func IsKnownLoginCookie(name string) bool {
 	return strings.HasPrefix(name, "authelia_session") || strings.HasPrefix(name, "_oauth2_proxy")
 }
 
-// RunsKnownAuthService reports whether a service of d has an image of Authelia or oauth2-proxy.
-func (d *Deployment) RunsKnownAuthService() bool {
-	return slices.ContainsFunc(d.Services, func(s Service) bool {
-		return slices.Contains([]string{"authelia", "oauth2-proxy"}, path.Base(ImageRepository(s.Container.Image)))
-	})
+// IsKnownAuthImage reports whether an image is Authelia or oauth2-proxy.
+func IsKnownAuthImage(image string) bool {
+	name := path.Base(ImageRepository(image))
+	return name == "authelia" || name == "oauth2-proxy"
 }
 
 func readLoginCookies(v *value, name string, rep *report) (list LoginCookies) {

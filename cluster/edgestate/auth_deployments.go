@@ -21,7 +21,12 @@ func authDeployments(v *verified.View) (names []string) {
 		return nil
 	}
 	// An auth service can also be a reverse proxy, which no route names in its login.
-	names = append(names, deploymentsWith(v, (*desired.Deployment).RunsKnownAuthService)...)
+	names = append(names, deploymentsWith(v, hasAuthImage)...)
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+func hasAuthImage(d *desired.Deployment) bool {
+	isKnown := func(s desired.Service) bool { return desired.IsKnownAuthImage(s.Container.Image) }
+	return slices.ContainsFunc(d.Services, isKnown)
 }
