@@ -366,6 +366,16 @@ func TestNewSignerGetsNoSecretThatAnEditedRuleWithholds(t *testing.T) {
 	}
 }
 
+func TestScriptDoesNotPushAnUntrackedFile(t *testing.T) {
+	m := clitest.NewStagingTeam(t)
+	defer m.Deploy()()
+	const command = "bootstrap secret " + clitest.ProdFolder + "key.sops.txt --sign --yes"
+	m.Sh("echo plaintext > " + clitest.ProdFolder + "key")
+	wantParts(t, m.Run("plaintext", command), "would also push the untracked file "+clitest.ProdFolder+"key", "!Pushed")
+	m.Sh("rm " + clitest.ProdFolder + "key")
+	wantParts(t, m.Run("plaintext", command), "Pushed", "!error")
+}
+
 func TestEditsBesideAnIgnoredFolder(t *testing.T) {
 	m := newEditingTeam(t, clitest.TeamRules(1))
 	m.AddSigner("dave", "")

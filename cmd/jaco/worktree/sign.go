@@ -2,7 +2,9 @@ package worktree
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
+	"github.com/jaco-sh/jaco/desired/sops"
 )
 
 // SignRequest holds the arguments of a Signer.
@@ -47,6 +50,38 @@ func (f *SignFlags) UpdateClone(ctx context.Context, dir string) error {
 		return nil
 	}
 	localgit.FastForward(ctx, dir)
+	if isUnattended := f.yes || !terminal.IsTerminal(f.cmd.InOrStdin()); isUnattended {
+		return checkNoUntrackedFiles(ctx, dir)
+	}
+	return nil
+}
+
+// checkNoUntrackedFiles returns an error if a commit of the deployments would add a plain file that git does not track.
+// The file may contain a secret in plaintext, and a script does not check the review.
+func checkNoUntrackedFiles(ctx context.Context, dir string) error {
+	// The review reports a broken clone.
+	out, _ := localgit.Output(
+		ctx,
+		dir,
+		"ls-files",
+		"-z",
+		"--full-name",
+		"--others",
+		"--exclude-standard",
+		"--",
+		":/deployments",
+		":/clusters",
+		":/keys",
+	)
+	for name := range strings.SplitSeq(out, "\x00") {
+		if _, isEncrypted := sops.FormatOf(name); name != "" && !isEncrypted {
+			return cli.WithHint(
+				fmt.Errorf("nothing was changed, because --sign would also push the untracked file %s",
+					terminal.Sanitize(name)),
+				"Move the file out of the clone. If it belongs in the commit, add it with `git add`.",
+			)
+		}
+	}
 	return nil
 }
 
