@@ -15,6 +15,7 @@ func TestPlanWarnsAboutNewRisks(t *testing.T) {
 		allow   = ", allow: [192.0.2.0/24]"
 		admin   = "wiki.test, path: /admin" + allow
 		job     = "jobs: {mail: {image: mail, triggers: {schedule: ['* * * * *']}}}\n"
+		proxies = "ingress: {trusted_proxies: [10.0.0.0/8]}\n"
 	)
 	web := func(fields string) string { return "services: {web: {image: web, " + fields + "}}\n" }
 	routes := func(domains ...string) string {
@@ -49,6 +50,9 @@ func TestPlanWarnsAboutNewRisks(t *testing.T) {
 		"known domain":       {fleet{prod: routes("www.wiki.test", admin)}, fleet{compose: web("init: true")}, ""},
 		"only in production": {fleet{staging: routes("s.test")}, fleet{prod: routes(admin)}, "of wiki@prod protects, in wiki@staging\n"},
 		"also in staging":    {nil, fleet{prod: routes(admin), staging: routes("s.wiki.test", "s."+admin)}, ""},
+		"trusted pool":       {nil, fleet{"cluster.yaml": proxies}, "trusted_proxies has 10.0.0.0/8"},
+		"known proxies":      {fleet{"cluster.yaml": proxies}, fleet{"cluster.yaml": proxies + "# edited"}, ""},
+		"trusted proxy":      {nil, fleet{"cluster.yaml": "ingress: {trusted_proxies: [10.0.0.1]}"}, ""},
 		"clash":              {nil, clash, "its domain: amber.test (blog@amber, wiki@amber)\n"},
 		"clash of others":    {clash, fleet{prod: routes("wiki.test")}, ""},
 		"wildcard":           {fleet{prod: routes("'*.wiki.test', tls: 'off'")}, fleet{amber: guest + routes("a.wiki.test")}, "a.wiki.test (wiki@amber, wiki@prod)"},
