@@ -130,7 +130,8 @@ func TestUntrackedFileThatNothingReadsIsLeftOut(t *testing.T) {
 
 	writeShop(m, "volumes: [./conf:/conf:ro]", "conf/sub/site.conf", "mounted\n")
 	defer m.Deploy()()
-	out := m.Run("value", "bootstrap secret "+shopFolder+"key.sops.txt --sign --yes")
+	wantParts(t, m.Run("value", "bootstrap secret "+shopFolder+"key.sops.txt"), "!error")
+	out := m.Run("", signEdits+" --yes")
 	wantParts(t, out, "Pushed", "!error")
 	wantParts(t, originHistory(m), "+mounted", "key.sops.txt", "!stray")
 
