@@ -82,12 +82,14 @@ func lowerASCII(text string) string {
 func readOIDC(v *value, name string, rep *report) (o *OIDC, access DashboardAccess) {
 	o = &OIDC{GroupsClaim: "groups"}
 	isMapping := rep.fields(v, name, map[string]func(entry, string){
-		"issuer":            func(e entry, name string) { o.Issuer = readIssuer(e.value, name, rep) },
-		"client_id":         func(e entry, name string) { o.ClientID = readOIDCText(e.value, name, rep) },
-		"client_secret":     func(e entry, name string) { o.ClientSecret = readSecret(e.value, name, rep) },
-		"scopes":            func(e entry, name string) { o.Scopes = readOIDCList(e.value, name, rep, readScope) },
-		"groups_claim":      func(e entry, name string) { o.GroupsClaim = readOIDCText(e.value, name, rep) },
-		"personal_accounts": func(e entry, name string) { o.PersonalAccounts = readOIDCList(e.value, name, rep, readEmailPattern) },
+		"issuer":        func(e entry, name string) { o.Issuer = readIssuer(e.value, name, rep) },
+		"client_id":     func(e entry, name string) { o.ClientID = readOIDCText(e.value, name, rep) },
+		"client_secret": func(e entry, name string) { o.ClientSecret = readSecret(e.value, name, rep) },
+		"scopes":        func(e entry, name string) { o.Scopes = readOIDCList(e.value, name, rep, readScope) },
+		"groups_claim":  func(e entry, name string) { o.GroupsClaim = readOIDCText(e.value, name, rep) },
+		"personal_accounts": func(e entry, name string) {
+			o.PersonalAccounts = readOIDCList(e.value, name, rep, readEmailPattern)
+		},
 		"dashboard_users":   func(e entry, name string) { access.Users = readOIDCRule(e.value, name, rep) },
 		"dashboard_readers": func(e entry, name string) { access.Readers = readDashboardReaders(e.value, name, rep) },
 	})

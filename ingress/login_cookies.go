@@ -19,7 +19,8 @@ func (l *loginCookies) hides(name, deployment, service string) bool {
 	if hidden, isListed := l.listed.Hides(name, deployment, service); isListed {
 		return hidden
 	}
-	return len(l.authDeployments) > 0 && desired.IsKnownLoginCookie(name) && !slices.Contains(l.authDeployments, deployment)
+	isReceiver := len(l.authDeployments) == 0 || slices.Contains(l.authDeployments, deployment)
+	return !isReceiver && desired.IsKnownLoginCookie(name)
 }
 
 // hideLoginCookies removes the login cookies that a service may not receive from a request to that service.

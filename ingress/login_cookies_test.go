@@ -18,19 +18,20 @@ func TestKnownLoginCookiesAreHiddenByDefault(t *testing.T) {
 	blog.Deployment = "blog"
 	routes := []Route{plain("login.example", "/", echo), blog}
 	listed := desired.LoginCookies{{Name: "authelia_session", Services: []string{blog.Service + ".blog"}}}
-	for _, test := range []struct {
+	shop := []string{"shop"}
+	for i, test := range []struct {
 		config          Config
 		wantLogin, want string
 	}{
 		{Config{}, all, all},
-		{Config{AuthDeployments: []string{"shop"}}, all, "cart=b"},
-		{Config{AuthDeployments: []string{"shop"}, LoginCookies: listed}, "cart=b; _oauth2_proxy_1=c", "authelia_session=a; cart=b"},
+		{Config{AuthDeployments: shop}, all, "cart=b"},
+		{Config{AuthDeployments: shop, LoginCookies: listed}, "cart=b; _oauth2_proxy_1=c", "authelia_session=a; cart=b"},
 	} {
 		test.config.Routes = routes
 		w.set(test.config)
 		for host, want := range map[string]string{"login.example": test.wantLogin, "blog.example": test.want} {
 			if got := w.get(host, "/", sending("Cookie", all)); got.body != want {
-				t.Errorf("with %v and %v, %s gets %q, want %q", test.config.AuthDeployments, test.config.LoginCookies, host, got.body, want)
+				t.Errorf("case %d: %s gets %q, want %q", i, host, got.body, want)
 			}
 		}
 	}

@@ -35,9 +35,11 @@ var trustSchema = yamlschema.Mapping(yamlschema.Fields{
 	"combine_approvals": flagSchema.
 		About("If true, an approved change still counts after other approved changes, if they merge cleanly. Changes that were reviewed apart then run together."),
 	"cloud_metadata": yamlschema.Words("open", "restricted").
-		About("With restricted, containers need the privilege cloud-metadata to reach the cloud's metadata service. That is the default."),
+		About("With restricted, containers need the privilege cloud-metadata to reach the cloud's metadata service. " +
+			"That is the default."),
 	"service_names": yamlschema.Words("cluster", "environment").
-		About("With environment, a name such as db.shop resolves in the client's own environment if shop runs there. That is the default."),
+		About("With environment, a name such as db.shop resolves in the client's own environment if shop runs there. " +
+			"That is the default."),
 	"merges_approve":   flagSchema.About("If true, signing a merge on the branch approves all the merged changes."),
 	"require_target":   flagSchema.About("If true, changes must be signed for this branch."),
 	"images":           yamlschema.Words("any", "pinned").About("With pinned, every image reference needs a digest. The default is any."),

@@ -95,6 +95,7 @@ func isUnlistedPersonalAccount(settings *desired.OIDC, user User) bool {
 	if settings == nil || settings.Issuer != googleIssuer || user.HostedDomain != "" {
 		return false
 	}
-	allowed := desired.OIDCRule{Emails: slices.Concat(settings.PersonalAccounts, []string{"*@gmail.com", "*@googlemail.com"})}
+	gmail := []string{"*@gmail.com", "*@googlemail.com"}
+	allowed := desired.OIDCRule{Emails: slices.Concat(settings.PersonalAccounts, gmail)}
 	return !allowed.Admits(user.Email, nil)
 }

@@ -29,7 +29,8 @@ func (g fakeGoogle) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func newGoogleNode(t *testing.T) *node {
 	c := newCluster(t)
-	c.settings.Issuer, c.rule = googleIssuer, desired.OIDCRule{Emails: []string{"*@example.com", "*@gmail.com", "guest@example.com", "ex@example.org"}}
+	c.settings.Issuer = googleIssuer
+	c.rule = desired.OIDCRule{Emails: []string{"*@example.com", "*@gmail.com", "guest@example.com", "ex@example.org"}}
 	c.settings.PersonalAccounts = []string{"guest@example.com", "stranger@example.net"}
 	n := c.newNode(nil)
 	n.http.Transport = fakeGoogle{next: n.http.Transport, discovery: fmt.Sprintf(`{"issuer": %q, "authorization_endpoint": %q, "token_endpoint": %q, "jwks_uri": %q}`,

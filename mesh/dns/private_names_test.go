@@ -27,7 +27,8 @@ func TestServiceNamesAreNotForwarded(t *testing.T) {
 			}
 		}
 	}
-	wantForwarded(production, false, "api.shop", "API.Shop", "2.api.shop", "tasks.api.shop", "_80._tcp.api.shop", "shop_api", "db")
+	wantForwarded(production, false, "api.shop", "API.Shop", "2.api.shop", "tasks.api.shop")
+	wantForwarded(production, false, "_80._tcp.api.shop", "shop_api", "db")
 	wantForwarded(production, true, "www.shop", "www.api.shop", "api", "shop", "example.com")
 	wantForwarded(staging, false, "api.shop", "example.com")
 }
