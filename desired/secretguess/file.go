@@ -33,12 +33,13 @@ var (
 	// startsWithReference also matches a command in backquotes, and an argument of a script.
 	startsWithReference = regexp.MustCompile("^(?:\\$+(?:[{(A-Za-z_]|[0-9]$)|`|\\{\\{|<[\\w -]+>$)")
 	// location matches a path, and an address without a path or a login.
-	location = regexp.MustCompile(`^(?:(?:file:/*|\.{0,2})(?:/[a-z0-9_.-]+)+|\w+://[\w.:-]+)/?$`)
+	location = regexp.MustCompile(`^(?:(?:file:/*|\.{0,2})(?:(?:/[a-z0-9_.-]+)+|/[\w/.-]+\.\w+)|\w+://[\w.:-]+)/?$`)
 	// harmless matches a ciphertext, a public key and a certificate. It also matches a private key in PEM format.
 	harmless = regexp.MustCompile(`^(?:ENC\[|-----BEGIN |ssh-(?:ed25519|rsa) |age1)`)
 	// aboutSecret matches the name of a setting that only describes a secret.
 	aboutSecret = regexp.MustCompile(`(?i)[_.-](tag|version|image|port|host|user|username|header|method|algorithm|` +
-		`encryption|provider|seconds|minutes|hours|days|rounds|size|subject|template)$`)
+		`encryption|provider|seconds|minutes|hours|days|rounds|size|subject|template|expires?|expires_in|expiration|` +
+		`issuer|audience|email|prefix)$|(session_cookie|(cache|sort|partition|routing)_key)$`)
 )
 
 // FindInFile returns the values of a file that look like secrets. The name of the file selects its syntax.
@@ -107,9 +108,15 @@ func isMarked(lines []string, at int) bool {
 func findInLine(line string, assignment *regexp.Regexp) []Literal {
 	m := assignment.FindStringSubmatch(line[:min(len(line), maxValue)])
 	if m == nil {
+		if found := findInCode(line); found != nil {
+			return found
+		}
 		return findInValue("", strings.TrimSpace(line))
 	}
 	value := strings.TrimSpace(line[len(m[0])-len(m[2]):])
+	if rest, isQuoted := strings.CutPrefix(value, "'$"); isQuoted && !strings.ContainsAny(rest, "{(") {
+		value = "'" + rest // single quotes prevent the expansion
+	}
 	if value != "" && (value[0] == '"' || value[0] == '\'') {
 		value, _, _ = strings.Cut(value[1:], value[:1])
 	} else {
@@ -134,6 +141,9 @@ func findInValue(name, value string) (found []Literal) {
 	value = withDefault.ReplaceAllString(value, "$2")
 	if len(found) == 0 && isLiteralSecret(name, value) {
 		return []Literal{{Name: name, Value: value}}
+	}
+	if len(found) == 0 && name != "" {
+		return findEmbedded(name, value)
 	}
 	return found
 }

@@ -117,6 +117,9 @@ func findInCommand(field string, node *yaml.Node) (found []Literal) {
 			found = append(found, Literal{Name: field, Value: m[1]})
 		}
 	}
+	if len(found) == 0 && node.Kind == yaml.ScalarNode {
+		return findEmbedded(field, command)
+	}
 	return found
 }
 
