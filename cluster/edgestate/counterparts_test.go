@@ -25,3 +25,10 @@ func TestCounterparts(t *testing.T) {
 		t.Errorf("while the policy is unreadable: got %v, want %v", got, want)
 	}
 }
+
+func TestServiceNamesOfInvalidDeployment(t *testing.T) {
+	view := &verified.View{Deployments: map[string]*verified.Accepted{"store": {Invalid: &verified.Invalid{}}}}
+	if got := serviceNames(view)["store"]; !slices.Equal(got, []string{"*"}) {
+		t.Errorf("got %q", got)
+	}
+}

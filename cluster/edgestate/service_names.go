@@ -10,7 +10,11 @@ import (
 func serviceNames(v *verified.View) map[string][]string {
 	all := map[string][]string{}
 	for name, a := range v.Deployments {
-		for i := 0; a.Desired != nil && i < len(a.Desired.Services); i++ {
+		if a.Desired == nil {
+			all[name] = []string{"*"}
+			continue
+		}
+		for i := range a.Desired.Services {
 			all[name] = append(all[name], strings.ToLower(a.Desired.Services[i].Name))
 		}
 	}

@@ -56,7 +56,8 @@ type Config struct {
 	Metrics netip.Addr
 	// Counterparts redirects names such as db.shop for the clients in further environments.
 	Counterparts []Counterpart
-	// ServiceNames lists the services of the whole cluster by deployment, in lower case. The server retains the map.
+	// ServiceNames lists the services of the whole cluster by deployment, in lower case. The service "*" stands for
+	// any name. The server retains the map.
 	ServiceNames map[string][]string
 }
 

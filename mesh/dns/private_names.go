@@ -27,6 +27,7 @@ func (t *table) isServiceName(c *client, name string) bool {
 
 // hasService reports whether a deployment, or its counterpart in the client's environment, has a service.
 func (t *table) hasService(c *client, deployment, service string) bool {
-	return slices.Contains(t.serviceNames[deployment], service) ||
-		slices.Contains(t.serviceNames[c.counterparts[deployment]], service)
+	matches := func(name string) bool { return name == service || name == "*" && !strings.Contains(service, ".") }
+	return slices.ContainsFunc(t.serviceNames[deployment], matches) ||
+		slices.ContainsFunc(t.serviceNames[c.counterparts[deployment]], matches)
 }

@@ -16,7 +16,7 @@ func TestServiceNamesAreNotForwarded(t *testing.T) {
 		},
 		Upstreams:    sample().Upstreams,
 		Counterparts: []Counterpart{{Environment: "staging", Folder: "com", Deployment: "com--staging"}},
-		ServiceNames: map[string][]string{"blog": {"db"}, "shop": {"api"}, "com--staging": {"example"}},
+		ServiceNames: map[string][]string{"blog": {"db"}, "shop": {"api"}, "store": {"*"}, "com--staging": {"example"}},
 	}, forwarded)
 	wantForwarded := func(client string, want bool, names ...string) {
 		for _, name := range names {
@@ -28,7 +28,7 @@ func TestServiceNamesAreNotForwarded(t *testing.T) {
 		}
 	}
 	wantForwarded(production, false, "api.shop", "API.Shop", "2.api.shop", "tasks.api.shop")
-	wantForwarded(production, false, "_80._tcp.api.shop", "shop_api", "db")
-	wantForwarded(production, true, "www.shop", "www.api.shop", "api", "shop", "example.com")
+	wantForwarded(production, false, "_80._tcp.api.shop", "shop_api", "db", "api.store")
+	wantForwarded(production, true, "www.shop", "www.api.shop", "api", "shop", "example.com", "www.a.store")
 	wantForwarded(staging, false, "api.shop", "example.com")
 }
