@@ -36,10 +36,13 @@ func (a forwardAuth) authenticate(w http.ResponseWriter, r *http.Request, protec
 		return nil, false
 	}
 	header, service := authRequestHeader(r, protected), protected.config.Auth.Forward
-	a.server.hideLoginCookies(header, cmp.Or(service.Deployment, protected.config.Deployment), service.Service)
+	deployment := cmp.Or(service.Deployment, protected.config.Deployment)
+	logins := &a.server.table.Load().loginCookies
+	logins.filter(header, deployment, service.Service)
 	response, err := a.check(r, protected, header)
 	loginPage := false
 	if err == nil {
+		logins.addOwner(response.header, deployment)
 		loginPage, err = a.isLoginPage(r, protected, response)
 	}
 	switch {
@@ -77,7 +80,7 @@ func (a forwardAuth) authenticate(w http.ResponseWriter, r *http.Request, protec
 }
 
 // removeCredentials removes nothing. The auth service's cookies reach open routes too, so
-// hideLoginCookies removes them from all requests.
+// loginCookies.filter removes them from all requests.
 func (forwardAuth) removeCredentials(http.Header) {}
 
 // check sends the auth request for r to the auth service. It waits for a replica that is being replaced.

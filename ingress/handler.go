@@ -145,7 +145,11 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 	}
 	removeSpoofedHeaders(r.Header, fromTrustedProxy(r))
 	removeSpoofedTrailers(r, found)
-	h.server.hideLoginCookies(r.Header, config.Deployment, config.Service)
+	logins := &h.server.table.Load().loginCookies
+	logins.filter(r.Header, config.Deployment, config.Service)
+	if logins.renames(config.Deployment) {
+		w = &headerEditor{ResponseWriter: w, edit: func(header http.Header) { logins.addOwner(header, config.Deployment) }}
+	}
 	if found.identityHeaders != nil {
 		removeHeaders(r.Header, found.identityHeaders)
 	}

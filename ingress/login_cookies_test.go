@@ -36,3 +36,38 @@ func TestKnownLoginCookiesAreHiddenByDefault(t *testing.T) {
 		}
 	}
 }
+
+func TestEnvironmentsHaveSeparateLoginCookies(t *testing.T) {
+	const (
+		own  = "authelia_session~shop--staging=s"
+		both = "authelia_session=p; " + own
+	)
+	w := start(t, nil)
+	echo := replica(t, "echo", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Set-Cookie", "authelia_session=s; Domain=example")
+		fmt.Fprint(w, r.Header.Get("Cookie"))
+	}))
+	refuse := replica(t, "sso", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Set-Cookie", "authelia_session=s; Domain=example")
+		w.WriteHeader(http.StatusUnauthorized)
+		fmt.Fprint(w, r.Header.Get("Cookie"))
+	}))
+	portal := plain("login-staging.example", "/", echo)
+	portal.Deployment = "shop--staging"
+	admin := withForwardAuth(plain("admin-staging.example", "/", echo), refuse)
+	admin.Deployment = portal.Deployment
+	w.set(Config{
+		Routes:          []Route{plain("login.example", "/", echo), portal, admin},
+		AuthDeployments: []string{"shop", "shop--staging"},
+	})
+	for host, want := range map[string]struct{ received, set string }{
+		"login.example":         {"authelia_session=p", "authelia_session=s"},
+		"login-staging.example": {"authelia_session=s", own},
+		"admin-staging.example": {"authelia_session=s", own},
+	} {
+		got := w.get(host, "/", sending("Cookie", both))
+		if set := got.header.Get("Set-Cookie"); got.body != want.received || set != want.set+"; Domain=example" {
+			t.Errorf("%s receives %q and sets %q, want %+v", host, got.body, set, want)
+		}
+	}
+}
