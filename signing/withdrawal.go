@@ -14,6 +14,9 @@ const (
 	// WithdrawsTrailer starts the line that names the withdrawn tag. It uses the name, which the signature covers,
 	// because anyone can change the id of a tag with an OpenPGP signature.
 	WithdrawsTrailer = "Withdraws"
+	// WithdrawsIDTrailer starts the line with the id of that tag. A waiting change records only the ids of its
+	// approvals.
+	WithdrawsIDTrailer = "Withdraws-Id"
 
 	// maxWithdrawals limits Position.Withdrawals. Older withdrawals apply while their tags exist.
 	maxWithdrawals = 64
@@ -22,7 +25,7 @@ const (
 )
 
 // Withdrawal cancels an approval tag, and the signature of the tagged commit. It affects only the signatures of its own
-// signer, and no approval that has counted already.
+// signer, and no change that is already approved.
 type Withdrawal struct {
 	ID       Hash   `json:"id"`   // of the tag that withdraws
 	Date     int64  `json:"date"` // of that tag, in Unix seconds
@@ -74,12 +77,14 @@ func (rv *rangeVerifier) addWithdrawals() error {
 		known[w.ID] = true
 	}
 	all := slices.Clone(rv.withdrawals)
+	added := make(map[Hash]*Tag)
 	for _, o := range offers {
 		name := WithdrawnTag(o.tag)
 		if name == "" || known[o.id] {
 			continue
 		}
 		if who, valid := o.signer(rv, rv.trust); valid {
+			added[o.id] = o.tag
 			all = append(all, Withdrawal{
 				ID: o.id, Date: o.tag.Tagger.Time.Unix(), Signer: who.Signer, Approval: name, Commit: o.tag.Object,
 			})
@@ -91,8 +96,40 @@ func (rv *rangeVerifier) addWithdrawals() error {
 	for _, w := range all.stored() {
 		if !known[w.ID] {
 			rv.counted[countedTag{w.ID, WithdrawalScope}] = true
+			rv.removeWaitingApprovals(w, messageValues(added[w.ID], WithdrawsIDTrailer))
 		}
 	}
 	rv.withdrawals = all
 	return nil
+}
+
+// removeWaitingApprovals removes the signatures that a withdrawal cancels from all waiting changes.
+func (rv *rangeVerifier) removeWaitingApprovals(w Withdrawal, tagIDs []string) {
+	isWithdrawn := func(a Approval) bool {
+		return a.Signer == w.Signer && (a.Commit == w.Commit || slices.Contains(tagIDs, a.Commit.String()))
+	}
+	for name, state := range rv.units {
+		state.changes = withoutApprovals(state.changes, isWithdrawn)
+		rv.units[name] = state
+	}
+	if rv.policy != nil {
+		rv.policy = new(*rv.policy)
+		rv.policy.Changes = withoutApprovals(rv.policy.Changes, isWithdrawn)
+	}
+}
+
+// withoutApprovals returns a copy of the changes without the matching approvals.
+func withoutApprovals(changes []Change, matches func(Approval) bool) []Change {
+	changes = slices.Clone(changes)
+	for i := range changes {
+		parts := slices.Clone(changes[i].Parts)
+		for j := range parts {
+			parts[j].Signers = slices.DeleteFunc(slices.Clone(parts[j].Signers), matches)
+			if len(parts[j].Signers) == 0 {
+				parts[j].Signers = nil // as in a stored Position
+			}
+		}
+		changes[i].Parts = parts
+	}
+	return changes
 }

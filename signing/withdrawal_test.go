@@ -104,3 +104,24 @@ func TestPositionKeepsALimitedNumberOfWithdrawals(t *testing.T) {
 		t.Errorf("the position has %d withdrawals, and %d need another claim", len(v.Position.Withdrawals), len(v.Tags))
 	}
 }
+
+func TestWithdrawalOfAnApprovalThatHasCounted(t *testing.T) {
+	for by, stillCounts := range map[string]bool{"bob": false, "alice": true} {
+		b := newCombining(t, waitLine)
+		base := b.tip
+		head := b.add("", edits{shopFile: lines("Abcdefg")})
+		approval := fmt.Sprintf("approve/shop/%d", len(b.tags))
+		b.review("bob", "shop", base, head)
+		b.wantLines("shop", "abcdefg", true)
+		message := fmt.Sprintf("Withdraw\n\n%s: %s\n%s: %s",
+			WithdrawsTrailer, approval, WithdrawsIDTrailer, b.tags[len(b.tags)-1])
+		b.tags = append(b.tags, b.tag(by, "approve/"+WithdrawalScope+"/1", head, message))
+		b.sync()
+		b.review("alice", "shop", base, head)
+		if stillCounts {
+			b.wantLines("shop", "Abcdefg", false)
+		} else {
+			b.wantLines("shop", "abcdefg", true)
+		}
+	}
+}

@@ -247,3 +247,40 @@ func TestReviewedEffectsAreTheNodes(t *testing.T) {
 		t.Errorf("seed %d: only %d of %d merges were valid", seed, compared, rounds)
 	}
 }
+
+func TestWithdrawnApprovalOfAPullRequest(t *testing.T) {
+	withAndWithoutNode(t, combiningTeam, func(t *testing.T, m *clitest.Team) {
+		const withdraw = "audit review --head pr --withdraw --sign"
+		m.Propose(clitest.ShopFile, "s/a0/a1/")
+		m.As("bob").Run("y\n", clitest.SignHead)
+		m.Sh("git clone -q " + m.Origin + " .git/colleague")
+		m.As("bot").Edit(clitest.ShopImages, "s/1/2/").Push()
+		m.As("alice").Sh("git rebase -q main pr && git checkout -q main")
+		wantParts(t, m.As("carol").Run("y\n", withdraw), "error: origin has no approval tag of yours")
+		wantParts(t, m.As("bob").Run("y\n", withdraw), "approves shop", "Withdrew the approval", "!error")
+		m.Sh("git -C .git/colleague push -q --tags origin")
+		m.Squash()
+		m.WantWaiting("shop")
+	})
+}
+
+func TestWithdrawnApprovalOfAWaitingChange(t *testing.T) {
+	m := clitest.NewTeam(t, clitest.TeamRules(2))
+	m.Serve()
+	m.As("erin").Edit(clitest.ShopFile, "s/a0/a1/").Push()
+	m.As("bob").Run("y\n", "audit review shop --sign")
+	m.WantWaiting("shop")
+	m.Sh("git clone -q " + m.Origin + " .git/colleague")
+	const withdraw = "audit review shop --withdraw --sign"
+	wantParts(t, m.As("carol").Run("y\n", withdraw), "error: ", "no open release or waiting change")
+	wantParts(t, m.As("bob").Run("y\n", withdraw), "waiting change of shop", "Withdrew the approval", "!error")
+	m.Sh("git -C .git/colleague push -q --tags origin")
+	m.WantWaiting("shop")
+	if have := m.Node.Pending[0].Have; slices.Contains(have, "bob") {
+		t.Errorf("the change still has the approvals of %q", have)
+	}
+	m.As("carol").Run("y\n", "audit review shop --sign")
+	m.WantWaiting("shop")
+	m.As("bob").Run("y\n", "audit review shop --sign")
+	m.WantWaiting()
+}

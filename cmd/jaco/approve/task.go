@@ -45,14 +45,14 @@ type mode struct {
 const (
 	requestConflict  = "only one of --restart, --retry, --backup, --exec, --rollback and --head can be used"
 	rollbackConflict = "--rollback requires a deployment, and cannot be combined with --head"
-	withdrawConflict = "--withdraw cannot be combined with another action, --head or --output"
+	withdrawConflict = "--withdraw cannot be combined with another action or --output"
 	editsConflict    = `"." cannot be combined with another action, --head or --output`
 	releaseConflict  = "--promote-from cannot be combined with another action, --head or --output"
 )
 
 func (f *reviewFlags) modes() []mode {
 	return []mode{
-		{isSet: f.head != "", parse: func() (task, error) { return pullRequestTask{head: f.head, base: f.base}, nil }},
+		{isSet: f.head != "" && !f.withdraw, parse: f.parsePullRequest},
 		{isSet: f.rollback, conflict: rollbackConflict, parse: f.parseRollback,
 			takesService: f.rollbackOptions.Downgrade},
 		{isSet: f.restart, conflict: requestConflict, parse: f.requestParser(signing.ActionRestart), takesService: true},
@@ -114,6 +114,10 @@ func (f *reviewFlags) checkOptions() error {
 // isEncoded reports whether a value of --output is a format for programs.
 func isEncoded(output string) bool { return output == "json" || output == "yaml" }
 
+func (f *reviewFlags) parsePullRequest() (task, error) {
+	return pullRequestTask{head: f.head, base: f.base, withdraw: f.withdraw}, nil
+}
+
 func (f *reviewFlags) parseRollback() (task, error) {
 	if f.name == "" {
 		return nil, cli.Usagef("%s", rollbackConflict)
@@ -148,10 +152,12 @@ func (f *reviewFlags) requestParser(action signing.Action) func() (task, error) 
 
 func (f *reviewFlags) parseWithdrawal() (task, error) {
 	switch {
-	case f.name == "":
-		return nil, cli.Usagef("--withdraw requires a deployment")
 	case isEncoded(f.output):
 		return nil, cli.Usagef("%s", withdrawConflict)
+	case f.head != "":
+		return f.parsePullRequest()
+	case f.name == "":
+		return nil, cli.Usagef("--withdraw requires a deployment or --head")
 	}
 	return withdrawalTask{}, nil
 }

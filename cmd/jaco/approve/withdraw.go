@@ -34,15 +34,7 @@ func (s *reviewSession) reviewWithdrawal(ctx context.Context, client *rpc.Client
 	name := r.deploymentName()
 	pending := r.status.Sync.PendingOf(r.unit)
 	if pending == nil || pending.Withdrawal == nil {
-		own, err := ownApprovals(ctx, r)
-		if err != nil {
-			return err
-		}
-		if len(own) > 0 {
-			return s.withdrawApprovals(ctx, client, r, own)
-		}
-		return fmt.Errorf("the cluster reports no promotion that holds back another change of %s, "+
-			"and you have approved no open release; see `jaco status %[1]s`", name)
+		return s.withdrawFromCluster(ctx, client, r)
 	}
 	w, err := newWithdrawal(ctx, r, pending)
 	if err != nil {
