@@ -26,6 +26,9 @@ func RevertSteps(v *verified.View, a *verified.Accepted, recorded cluster.Deploy
 	case len(recorded.Kept) > 0:
 		return []status.Step{{Text: "A revert also undoes the change of the services that were not rolled back, " +
 			"so read `jaco status plan` first."}}
+	case verified.RevertOpensRoute(a.Desired, target.Desired):
+		return []status.Step{{Text: "The release has restricted a route, and a complete revert would open it. " +
+			"Revert the other changes manually, and keep `auth`, `allow` and the password files."}}
 	case !isSafe:
 		return []status.Step{{Text: "The release has changed files that other environments share, " +
 			"so read `jaco status plan` before you push a revert."}}
@@ -36,10 +39,13 @@ func RevertSteps(v *verified.View, a *verified.Accepted, recorded cluster.Deploy
 
 // revertTo returns the revert from the newest revision a to an earlier revision. It is not safe if it would give
 // another environment shared files that this environment has never accepted, such as a change that only a staging
-// signer approved.
+// signer approved. It is not safe either if it would open a route.
 func revertTo(v *verified.View, a, target *verified.Accepted) (_ status.Revert, isSafe bool) {
 	revert := status.Revert{Folder: cmp.Or(a.Folder, a.Name), Environment: a.Environment, To: target.Revision}
 	if hasMoved := a.Environment != target.Environment; hasMoved {
+		return revert, false
+	}
+	if verified.RevertOpensRoute(a.Desired, target.Desired) {
 		return revert, false
 	}
 	revert.Shared = a.SharedFiles != target.SharedFiles

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -51,5 +52,23 @@ func TestNoRevertOfFilesThatAnotherClusterShares(t *testing.T) {
 	staging := revisions("staging", 1, 2)
 	if _, isSafe := revertTo(view, staging, staging.Previous); isSafe {
 		t.Error("the revert counts as safe, although production may never have accepted the files")
+	}
+}
+
+func TestNoRevertCommandOpensARoute(t *testing.T) {
+	newest := revisions("", 0, 0)
+	route := desired.Route{Domain: "a.x", Path: "/", Service: "web"}
+	newest.Previous.Revision = signing.Hash{1}
+	newest.Previous.Desired.Routes = []desired.Route{route}
+	newest.Previous.Desired.Services = []desired.Service{{Name: "web"}}
+	newest.Desired.Services = newest.Previous.Desired.Services
+	route.Auth = &desired.RouteAuth{Basic: "users"}
+	newest.Desired.Routes = []desired.Route{route}
+	if _, isSafe := revertTo(&verified.View{}, newest, newest.Previous); isSafe {
+		t.Error("the revert counts as safe")
+	}
+	steps := RevertSteps(&verified.View{}, newest, cluster.DeploymentStatus{Converged: signing.Hash{1}})
+	if len(steps) != 1 || steps[0].Command != "" || !strings.Contains(steps[0].Text, "keep `auth`") {
+		t.Errorf("the steps are %+v", steps)
 	}
 }

@@ -82,3 +82,6 @@ func (v *View) hasNamedDowngrades() bool { return v.Rules >= signing.RulesReleas
 
 // MayMoveToOtherImage reports whether a volume of revision a may move to a node that has another image under the tag.
 func (a *Accepted) MayMoveToOtherImage() bool { return a.Rules < signing.RulesRelease9 }
+
+// checksReturningPorts reports whether every node refuses a rollback tag that publishes the port of a restricted route.
+func (v *View) checksReturningPorts() bool { return v.Rules >= signing.RulesRelease9 }

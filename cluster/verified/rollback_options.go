@@ -177,7 +177,7 @@ func (r *Rollbacks) unnamedVolumes(service string) (unnamed []cluster.Volume) {
 }
 
 // checkChange returns an error if a rollback from the revision running to the revision back would fail,
-// endanger data or change nothing.
+// endanger data, bypass a restricted route or change nothing.
 func (r *Rollbacks) checkChange(running, back *Accepted) error {
 	switch {
 	case r.View.KeyRequests.Secret > back.ClaimIndex && !isSubset(back.Desired.EncryptedFiles(), running.Desired.EncryptedFiles()):
@@ -187,6 +187,11 @@ func (r *Rollbacks) checkChange(running, back *Accepted) error {
 	}
 	if err := checkReturningVolumes(running.Desired, back.Desired, r.Volumes); err != nil {
 		return err
+	}
+	if r.View.checksReturningPorts() {
+		if err := checkReturningPorts(r.View.Deployments[r.Status.Name], running, back); err != nil {
+			return err
+		}
 	}
 	for i := range back.Desired.Services {
 		spec := &back.Desired.Services[i]

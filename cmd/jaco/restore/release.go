@@ -21,6 +21,8 @@ type releaseComparison struct {
 	changed []string
 	// returning lists those that would run again as in a release that has failed or was withdrawn.
 	returning []string
+	// restrictsRoute is set if a revert of that release would open a route.
+	restrictsRoute bool
 }
 
 // compareRelease returns the comparison for a draft of d. It is empty if the clone in dir lacks the cluster's revisions.
@@ -46,6 +48,7 @@ func compareRelease(ctx context.Context, dir string, st *status.Status, d *statu
 	c.changed = desired.ChangedContainers(running, next)
 	if failed := compile(d.Target); failed != nil && hasFailed(d) {
 		c.returning = desired.ReturningServices(running, failed, next)
+		c.restrictsRoute = verified.RevertOpensRoute(failed, running)
 	}
 	// A service that the rollback has left on its newer revision serves now.
 	serves := func(name string) bool { return slices.Contains(d.KeptServices, name) }
@@ -71,6 +74,10 @@ func (c releaseComparison) check(d *status.Deployment, draft fleet.Draft) error 
 	if draft.Environment != "" { // the first pattern matches only shared files
 		own := status.ShellQuote(terminal.Sanitize(":/" + draft.Path() + "/env/" + draft.Environment))
 		hint += " " + status.ShellQuote(terminal.Sanitize(":/!"+draft.Path()+"/env")) + " && git restore --source " + terminal.ShortID(d.Revision) + " -- " + own
+	}
+	if c.restrictsRoute {
+		hint = "Return the services to revision " + terminal.ShortID(d.Revision) + " manually, and then run this " +
+			"command again.\nThe release has restricted a route, so keep `auth`, `allow` and the password files."
 	}
 	return cli.WithHint(fmt.Errorf("the clone still has the release of %s that has failed or was rolled back (commit %s), and a restore would deploy it again",
 		cluster.ListNames(c.returning), terminal.ShortID(d.Target)), hint)
