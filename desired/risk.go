@@ -154,15 +154,33 @@ func (rs Risks) AddedTo(others ...*Deployment) Risks {
 
 // riskProblems refuses a new revision, which may be nil, for the risks that it adds. A renamed deployment is compared
 // with its former self, and a new environment with the folder's first environment.
-func (c *conflictResolver) riskProblems(d *Deployment) (problems Problems) {
+func (c *conflictResolver) riskProblems(d *Deployment) Problems {
 	if d == nil || !c.terms.RefusesRisks {
 		return nil
 	}
 	production := Production{cmp.Or(c.revisions[d.Folder], c.running[d.Folder])}
 	was := cmp.Or(c.running[d.Name], c.running[d.Folder])
 	former := c.terms.Gone[c.terms.Renamed[d.Name]]
-	added := production.AddRisksTo(d).Risks.AddedTo(production.AddRisksTo(was), production.AddRisksTo(former))
-	for _, r := range added[:min(len(added), maxProblems)] {
+	return production.AddedRisks(d, was, former).Refusals()
+}
+
+// AddedRisks returns the risks for which a new revision is refused. Its predecessors may be nil. A preview that opens
+// starts to serve its routes, so it also adds the risks that production has caused since the environment's last change.
+func (p Production) AddedRisks(d *Deployment, predecessors ...*Deployment) Risks {
+	var known []*Deployment
+	for _, was := range predecessors {
+		opensPreview := d.PreviewID() != "" && d.PreviewID() != was.PreviewID()
+		if !opensPreview {
+			was = p.AddRisksTo(was)
+		}
+		known = append(known, was)
+	}
+	return p.AddRisksTo(d).Risks.AddedTo(known...)
+}
+
+// Refusals returns the problems of a revision that adds the risks.
+func (rs Risks) Refusals() (problems Problems) {
+	for _, r := range rs[:min(len(rs), maxProblems)] {
 		problem := r.Problem
 		problem.Message = "refused: " + r.message()
 		problem.IsRisk = true

@@ -130,6 +130,33 @@ func TestEnvironmentKeepsTheSharedRoutesProtection(t *testing.T) {
 	}
 }
 
+func TestPreviewOpensOnlyWithProductionsProtection(t *testing.T) {
+	preview := func(id, route string) *Deployment {
+		files := map[string]string{"compose.yaml": webWith("")}
+		files["env/pr1/jaco.yaml"] = "preview: true\n" + routesToWeb(route)
+		if id != "" {
+			files["env/pr1/images.env"] = "JACO_PREVIEW=" + id + "\n"
+		}
+		return compileFolder(t, "pr1", files)
+	}
+	const route = "domain: b.test"
+	const refusal = "which route a.test/ of shop@prod protects"
+	files := map[string]string{"compose.yaml": webWith(""), "env/prod/jaco.yaml": routesToWeb(openSite + officeOnly)}
+	production := compileFolder(t, "prod", files)
+	free := preview("", route)
+	open := preview("7-1", route)
+
+	wantRefusal(t, production, "", free)
+	wantRefusal(t, production, "", open)
+	wantRefusal(t, open, refusal, production, free)
+	wantRefusal(t, preview("8-2", route), refusal, production, open)
+	wantRefusal(t, open, "", production, open)
+	wantRefusal(t, free, "", production, open)
+	wantRefusal(t, free, "", production, free)
+	wantRefusal(t, preview("7-1", route+officeOnly), "", production, free)
+	wantRefusal(t, preview("7-1", route+", auth: none"), "", production, free)
+}
+
 func TestEnvironmentKeepsProductionsProtection(t *testing.T) {
 	compile := func(environment string, routes ...string) *Deployment {
 		own := EnvironmentPath(environment, OverlayFile)

@@ -90,9 +90,8 @@ func (p *patchProblems) addRisksOf(draft fleet.Draft, running, first *desired.De
 		return
 	}
 	production := desired.Production{Deployment: first}
-	d = production.AddRisksTo(d)
-	added := d.Risks.AddedTo(production.AddRisksTo(running))
-	for _, r := range d.Risks {
+	added := production.AddedRisks(d, running)
+	for _, r := range production.AddRisksTo(d).Risks {
 		isListed := func(other desired.Risk) bool { return other.Problem.Field == r.Problem.Field }
 		isRefused := slices.Contains(p.refusedFields[draft.Name], r.Problem.Field) && !slices.ContainsFunc(added, isListed)
 		if added.Has(r.Key) || isRefused {
