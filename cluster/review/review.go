@@ -209,6 +209,7 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison, trust *signing.Trus
 	r.Dangers = append(r.Dangers, dangers(before, after)...)
 	if before != nil && after != nil {
 		r.addCancelledEdits(c)
+		r.Dangers = append(r.Dangers, missingProtections(c, trust, before, after)...)
 	}
 	r.setChanges(before, after)
 	// A signer with fewer rights may have written a file while nothing used it.

@@ -144,6 +144,9 @@ func (e *editsReview) draftOthers(ctx context.Context, edits cloneEdits) (*edits
 	if err := checkPrivileges(d, e.node); err != nil {
 		return nil, err
 	}
+	if err := e.checkRisks(d); err != nil {
+		return nil, err
+	}
 	return d, e.showWholeNewEnvironments(d)
 }
 
