@@ -17,6 +17,8 @@ var (
 		`corp|internal|lan|local|example|test)$`)
 	// noHost matches the switches, numbers, paths and patterns that a variable with an addressName may hold.
 	noHost = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off|none|null|auto|unix|\d*)$|^[/*_[]`)
+	// camelCaseWord matches the start of a word within a name such as dbHost.
+	camelCaseWord = regexp.MustCompile(`([a-z])([A-Z])`)
 )
 
 // ownHosts holds the host names, in lower case, that lead to a deployment itself.
@@ -101,6 +103,33 @@ func (h ownHosts) outside(name, text string) (hosts []string) {
 		if isHost && !h.has(host) && !noHost.MatchString(host) {
 			hosts = append(hosts, host)
 		}
+	}
+	return hosts
+}
+
+// asVariableName converts the name of an option or a setting, such as db-host or dbHost, to the form of a variable.
+func asVariableName(name string) string {
+	name = camelCaseWord.ReplaceAllString(name, "${1}_$2")
+	return strings.ReplaceAll(strings.ReplaceAll(name, "-", "_"), ".", "_")
+}
+
+// outsideInCommand returns the outside hosts in a command line. It reads an option like a variable of the same name.
+func (h ownHosts) outsideInCommand(line string) (hosts []string) {
+	option := "" // the previous word, if that is an option without a value
+	for word := range strings.FieldsSeq(line) {
+		word = strings.Trim(word, `"'`)
+		name := option
+		option = ""
+		if strings.HasPrefix(word, "-") && !strings.Contains(word, "://") {
+			var hasValue bool
+			if name, word, hasValue = strings.Cut(word, "="); !hasValue {
+				option = name
+			}
+		}
+		if word = strings.TrimLeft(word, `"'`); strings.IndexAny(word, "$`&|<>.") == 0 { // shell syntax, or a path
+			name = ""
+		}
+		hosts = append(hosts, h.outside(asVariableName(name), word)...)
 	}
 	return hosts
 }

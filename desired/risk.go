@@ -75,12 +75,15 @@ type BindPort struct {
 	Address string
 }
 
-// SetValue sets the variable Name in a service's environment, or sets its command or entrypoint.
+// SetValue sets the variable Name in a service's environment, or replaces another field of the service.
+// The fields ConfigField and FileField set the config or the file Name instead.
 type SetValue struct {
 	Service, Field, Name string
-	// Value is in the syntax of a compose file. Words replaces it for a command in list form.
+	// Value is in the syntax of a compose file. Words replaces it for a command in list form, and for extra_hosts.
 	Value string
 	Words []string
+	// Hooks replaces Value for post_start and pre_stop. It is a YAML list of mappings.
+	Hooks any
 }
 
 func (MountReadOnly) isRiskEdit() {}

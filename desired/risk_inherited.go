@@ -7,6 +7,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/desired/secretguess"
+)
+
+// The texts that all risks of inherited values share.
+const (
+	inheritsFormat = "%s inherits %s, which may give access to the systems of production"
+	sharePurpose   = "share it with production"
 )
 
 // ownMark replaces the value of each variable that the environment's own files set.
@@ -23,6 +31,7 @@ type inheritanceFinder struct {
 	expander *expander                    // has no budget, because the compilation has paid for the same texts
 	masked   map[string]string            // the values for ${VAR}
 	files    map[string]map[string]string // the result of maskedFile, by name
+	public   map[string]bool              // the values that have secretguess.PublicMark
 }
 
 // findInheritedRisks records the values through which an environment may reach the systems of production.
@@ -32,12 +41,36 @@ func (b riskFinder) findInheritedRisks() {
 	}
 	f := &inheritanceFinder{riskFinder: b, hosts: b.ownHosts(), expander: &expander{}}
 	f.files = map[string]map[string]string{}
+	f.public = map[string]bool{}
+	f.findPublicLiterals()
 	f.maskVariables()
 	for i := range b.d.Services {
 		s := &b.d.Services[i]
 		f.checkVariables(s)
 		f.checkCommand(s, "entrypoint", s.Container.Entrypoint)
 		f.checkCommand(s, "command", s.Container.Command)
+		f.checkHooks(s, "post_start")
+		f.checkHooks(s, "pre_stop")
+		f.checkExtraHosts(s)
+	}
+	f.checkMountedFiles()
+}
+
+// findPublicLiterals records the values that the compose files mark as public.
+func (f *inheritanceFinder) findPublicLiterals() {
+	isRead := map[string]bool{}
+	for _, source := range *f.rep.sources {
+		if isRead[source.file] {
+			continue
+		}
+		isRead[source.file] = true
+		data, _ := readFile(f.fsys.folder, strings.TrimPrefix(source.file, f.prefix+"/")) // it was read before
+		if !strings.Contains(string(data), secretguess.PublicMark) {
+			continue
+		}
+		for _, literal := range secretguess.FindInFile(source.file, string(data)) {
+			f.public[literal.Value] = f.public[literal.Value] || literal.IsPublic
+		}
 	}
 }
 
@@ -65,6 +98,9 @@ func (f *inheritanceFinder) maskedFile(name string, isRaw bool) map[string]strin
 		parsed := parseEnv(f.envFiles[layer], newReport(""), f.expander, from)
 		if !strings.HasPrefix(layer, f.fsys.dir+"/") {
 			values = parsed
+			for _, variable := range secretguess.PublicVariables(string(f.envFiles[layer])) {
+				f.public[parsed[variable]] = true
+			}
 			continue
 		}
 		for variable, value := range parsed {
@@ -111,17 +147,23 @@ func (f *inheritanceFinder) maskedEnvironment(s *Service) (values map[string]str
 	}
 	field := f.tree.child("services").child(s.Name).child("environment")
 	for _, item := range keyValues(cmp.Or(field, &value{shape: list})).items {
-		name, text, hasValue := strings.Cut(f.maskedText(item), "=")
-		switch {
-		case f.isOwnLine(item):
-			text = ownMark
-		case !hasValue:
-			text = cmp.Or(f.masked[name], f.sourceOf(item.line).variables[name])
-		}
+		name, text := f.maskedEntry(item)
 		values[name] = text
 		entries[name] = item
 	}
 	return values, entries
+}
+
+// maskedEntry returns the name and the masked value of an entry of `environment`.
+func (f *inheritanceFinder) maskedEntry(item *value) (name, text string) {
+	name, text, hasValue := strings.Cut(f.maskedText(item), "=")
+	switch {
+	case f.isOwnLine(item):
+		text = ownMark
+	case !hasValue:
+		text = cmp.Or(f.masked[name], f.sourceOf(item.line).variables[name])
+	}
+	return name, text
 }
 
 func (f *inheritanceFinder) checkVariables(s *Service) {
@@ -136,7 +178,8 @@ func (f *inheritanceFinder) checkVariables(s *Service) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		text := f.compilation.expander.display(masked[name])
 		plain, isPlain := s.Container.Environment[name]
-		isSecret := isPlain && LooksSecret(name, plain) && !hasOwnSecret(text)
+		isPrivate := isPlain && !f.public[plain]
+		isSecret := isPrivate && LooksSecret(name, plain) && !hasOwnSecret(text)
 		hosts := f.hosts.outside(name, text)
 		if len(hosts) == 0 && !isSecret {
 			continue
@@ -151,8 +194,7 @@ func (f *inheritanceFinder) checkVariables(s *Service) {
 		}
 		f.record([]string{"services", s.Name, "environment", name}, identity, keep,
 			name+"="+quoted(HideSecrets("environment."+name, values[name])), RiskChoice{
-				Purpose: "keep it out", Step: "set " + name + " to an empty or another value in " + f.fsys.dir,
-				Edit: empty, IsDefault: true,
+				Step: "set " + name + " to an empty or another value", Edit: empty, IsDefault: true,
 			})
 	}
 }
@@ -176,37 +218,29 @@ func (f *inheritanceFinder) referenceIn(entry *value) string {
 	return text
 }
 
-func (f *inheritanceFinder) checkCommand(s *Service, field string, words []string) {
-	command := f.tree.child("services").child(s.Name).child(field)
-	if len(words) == 0 || command == nil || f.isOwnLine(command) {
-		return
-	}
-	keep := SetValue{Service: s.Name, Field: field}
-	var hosts []string
-	for _, item := range listOf(command).items {
-		hosts = append(hosts, f.hosts.outsideURLs(f.compilation.expander.display(f.maskedText(item)))...)
-		keep.Words = append(keep.Words, cmp.Or(item.unexpanded, item.text))
-	}
-	if len(hosts) == 0 {
-		return
-	}
-	if command.shape != list {
-		keep.Value = keep.Words[0]
-		keep.Words = nil
-	}
-	f.record([]string{"services", s.Name, field}, strings.Join(hosts, " "), keep,
-		"the address "+quoted(hosts[0])+" in its "+field,
-		RiskChoice{Purpose: "keep it out", Step: "set another " + field + " in " + f.fsys.dir})
-}
-
-// record adds the risk of an inherited value. The risk counts as new whenever its identity changes.
+// record adds the risk of an inherited value in a compose file. The risk counts as new whenever its identity changes.
 func (f *inheritanceFinder) record(steps []string, identity string, keep SetValue, shown string, avoid RiskChoice) {
+	place := f.overridePlace()
+	avoid.Purpose = "keep it out"
+	avoid.Step += " in " + place
+	repeat := "repeat the value"
+	if keep.IsList() {
+		repeat = "repeat the list with !override"
+	}
 	f.addf(steps, Risk{
 		Key:       "inherits " + strings.Join(steps, " ") + " " + identity,
 		Inherited: &keep,
-		Choices: []RiskChoice{
-			avoid,
-			{Purpose: "share it with production", Step: "repeat the value in " + f.fsys.dir, Edit: keep},
-		},
-	}, "%s inherits %s, which may give access to the systems of production", f.d.Reference(), shown)
+		Choices:   []RiskChoice{avoid, {Purpose: sharePurpose, Step: repeat + " in " + place, Edit: keep}},
+	}, inheritsFormat, f.d.Reference(), shown)
+}
+
+// overridePlace names the environment's override file, in which a line replaces any inherited value.
+func (f *inheritanceFinder) overridePlace() string {
+	for _, source := range slices.Backward(*f.rep.sources) {
+		name := strings.TrimPrefix(source.file, f.prefix+"/")
+		if source.override && strings.HasPrefix(name, f.fsys.dir+"/") {
+			return name
+		}
+	}
+	return path.Join(f.fsys.dir, "override.yaml") + " (add it to `files` in " + path.Join(f.fsys.dir, OverlayFile) + ")"
 }

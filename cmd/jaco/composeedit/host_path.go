@@ -45,11 +45,15 @@ func (d *document) replacePath(before *desired.Deployment, hostPath, volume stri
 
 // service returns the mapping of a service or job, and adds it if the file lacks it.
 func (d *document) service(s *desired.Service) *yaml.Node {
-	section := "services"
+	return d.mapping(d.mapping(d.root, sectionOf(s)), s.Name)
+}
+
+// sectionOf returns the top-level key under which a service is written.
+func sectionOf(s *desired.Service) string {
 	if s.Triggered() {
-		section = "jobs"
+		return "jobs"
 	}
-	return d.mapping(d.mapping(d.root, section), s.Name)
+	return "services"
 }
 
 // mounts returns a service's list of mounts, and the index of the mount at a target or -1. No other part of the

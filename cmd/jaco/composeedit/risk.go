@@ -44,6 +44,11 @@ func (a *RiskAnswer) write(folder *Restore, files Files) error {
 	switch e := a.Edit.(type) {
 	case desired.OpenRoute:
 		return editRoute(files, a.Prefix, e.Route, (*document).openRoute)
+	case desired.SetValue:
+		if e.Field == desired.FileField {
+			files[desired.EnvironmentPath(a.Environment, e.Name)] = files[e.Name]
+			return nil
+		}
 	case desired.ProtectRoute:
 		protection, err := protectionOf(files, a.Prefix, e)
 		if err != nil {
@@ -79,22 +84,7 @@ func (d *document) answerRisk(before *desired.Deployment, answer desired.RiskEdi
 	case desired.BindPort:
 		d.bindPort(before.Service(e.Service), e)
 	case desired.SetValue:
-		d.setValue(d.service(before.Service(e.Service)), e)
-	}
-}
-
-// setValue sets a service's variable, command or entrypoint.
-func (d *document) setValue(service *yaml.Node, e desired.SetValue) {
-	variables := d.unshared(service, "environment")
-	switch {
-	case e.Words != nil:
-		d.set(service, e.Field, flowList(e.Words...))
-	case e.Name == "":
-		d.set(service, e.Field, word(e.Value))
-	case variables != nil && variables.Kind == yaml.SequenceNode:
-		variables.Content = append(variables.Content, word(e.Name+"="+e.Value))
-	default:
-		d.set(d.mapping(service, e.Field), e.Name, word(e.Value))
+		d.setValue(before.Service(e.Service), e)
 	}
 }
 

@@ -168,7 +168,8 @@ routes:
 `,
 	}))
 	m.PushAll("root")
-	out := m.As("root").Run("", "bootstrap environment add shop qa demo --domain {env}.test --set PLAIN= --set MIXED= --keep RELAY")
+	out := m.As("root").Run("", "bootstrap environment add shop qa demo --domain {env}.test --set PLAIN= --set MIXED="+
+		" --keep RELAY --keep command")
 	replaced, inherited, _ := strings.Cut(out, "still name a domain of production")
 	wantParts(t, replaced, "web: APP_URL=https://qa.test", "the route api.qa.test/: headers", "no route for www.shop.example.com")
 	wantParts(t, inherited, "env/{qa,demo}", "the route qa.test/", "!api.qa.test")

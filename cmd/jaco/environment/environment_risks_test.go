@@ -1,6 +1,7 @@
 package environment_test
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -91,4 +92,82 @@ func TestProposedDomainsReceiveNoCookieOfProduction(t *testing.T) {
 		check(t, m.Write(map[string]string{"deployments/blog/jaco.yaml": routes}))
 		wantParts(t, m.Run("", "bootstrap environment add blog qa"+blogAnswers+test.flags), test.want)
 	}
+}
+
+// pushBlogWithAddresses gives the blog an outside address in each place other than a variable.
+func pushBlogWithAddresses(t *testing.T, m *clitest.Team) {
+	check(t, m.Write(map[string]string{
+		"deployments/blog/compose.yaml": `services:
+  web:
+    image: blog
+    volumes: ["./app.ini:/app.ini:ro"]
+    configs: [inline]
+    extra_hosts: ["erp:203.0.113.7"]
+    post_start: [{command: "wget ${ORDERS_URL} $$A", user: "1000", environment: {B: "1"}}]
+    pre_stop: [{command: [wget, "${ORDERS_URL}"]}]
+  worker: {image: blog, command: [worker, --db-host, db.acme.com]}
+configs:
+  inline: {content: "a=1\norders=${ORDERS_URL}\n"}
+`,
+		"deployments/blog/app.ini": "orders_url = https://orders.acme.com/live\n",
+	}))
+	m.PushAll("root")
+	m.As("root")
+}
+
+func TestAnswersForAddressesOutsideVariables(t *testing.T) {
+	const command = "bootstrap environment add blog staging --keep command --keep post_start"
+	m := newBlogTeam(t, "domain: blog.example.com")
+	pushBlogWithAddresses(t, m)
+	wantParts(t, m.Run("", command), "error: ", "pre_stop, extra_hosts, inline, app.ini may", "an edited copy")
+
+	const answers = " --set pre_stop=true --set extra_hosts=erp:192.0.2.9,crm:192.0.2.8 --set inline="
+	wantParts(t, m.Run("", command+answers+" --set app.ini=a"), "error: ", "Create env/staging/app.ini")
+	m.WantClean()
+	m.Sh("mkdir -p deployments/blog/env/staging && echo a=1 >deployments/blog/env/staging/app.ini")
+	wantParts(t, m.Run("", command+answers), "!error: ")
+	config := m.Run("", "status plan --offline --config blog@staging")
+	wantParts(t, config, "192.0.2.9", "192.0.2.8", "!203.0.113.7", "!orders=", "!error: ")
+
+	m.Sh("git checkout -q . && git clean -qfd")
+	m.SignPrinted(m.Run("", command+" --keep pre_stop --keep extra_hosts --keep inline --keep app.ini"))
+	m.WantWaiting()
+	staging := m.MustBeApproved("blog--staging", true)
+	got := staging.Service("web").Container
+	want := m.MustBeApproved("blog", true).Service("web").Container
+	if !reflect.DeepEqual(
+		[]any{got.PostStart, got.PreStop, got.ExtraHosts, got.Mounts},
+		[]any{want.PostStart, want.PreStop, want.ExtraHosts, want.Mounts}) || len(staging.Risks) > 0 {
+		t.Errorf("staging has %+v and the risks %+v, want %+v", got, staging.Risks, want)
+	}
+
+	m.Sh("cd deployments/blog && echo url=http://b.test >b.ini && sed -i s/app.ini/b.ini/ compose.yaml")
+	wantParts(t, m.Run("", "status plan --offline"), "error: ", "b.ini:1", "copy the file to env/staging/b.ini")
+	m.ApplyPatch("status plan --offline --patch --choose 1")
+	wantParts(t, m.Run("", "status plan --offline"), "!error: ")
+}
+
+func TestSignRefusesSecretAnswerBeforeAnyPush(t *testing.T) {
+	const command = "bootstrap environment add blog staging --set SMTP_HOST=mail.test"
+	m := newBlogTeam(t, "domain: blog.example.com")
+	check(t, m.Write(map[string]string{
+		"deployments/blog/compose.yaml": "services: {web: {image: blog, env_file: .env}}\n",
+		"deployments/blog/.env":         "# jaco:public\nMAPS_API_KEY=pk.4f9a1c\nPAY_TOKEN=4f9a1d\nSMTP_HOST=mail\n",
+	}))
+	m.PushAll("root")
+	m.As("root")
+	before := m.Sh("git ls-remote origin")
+	wantParts(t, m.Run("", command+" --set PAY_TOKEN=77aa1c --sign --yes"), "error: ", "PAY_TOKEN looks like a secret")
+	m.WantClean()
+	if after := m.Sh("git ls-remote origin"); after != before {
+		t.Errorf("origin changed from %s to %s", before, after)
+	}
+
+	out := m.Run("", command+" --set PAY_TOKEN=77aa1c")
+	const override = "deployments/blog/env/staging/override.yaml"
+	wantParts(t, m.Sh("grep PAY_TOKEN "+override), "77aa1c", "!SMTP_HOST", "!web")
+	m.Sh("sed -i '/PAY_TOKEN/i # jaco:public' " + override)
+	m.SignPrinted(out)
+	m.WantWaiting()
+	m.MustBeApproved("blog--staging", true)
 }

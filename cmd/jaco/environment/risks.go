@@ -3,6 +3,7 @@ package environment
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/policyedit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/secretguess"
 )
 
 // keepAnswer is the answer at a terminal that keeps production's value.
@@ -35,7 +37,15 @@ func nameOf(v *desired.SetValue) string {
 }
 
 // textOf returns production's value.
-func textOf(v *desired.SetValue) string { return v.Value + strings.Join(v.Words, " ") }
+func textOf(v *desired.SetValue) string {
+	switch v.Field {
+	case desired.FileField:
+		return v.Name + ": " + v.Value
+	case "extra_hosts":
+		return strings.Join(v.Words, ",")
+	}
+	return v.Value + strings.Join(v.Words, " ")
+}
 
 // fromFlags returns the answer that the flags give for a value.
 func (a *valueAnswers) fromFlags(v *desired.SetValue) (answer string, found bool) {
@@ -62,6 +72,9 @@ func (a *valueAnswers) check(values []*desired.SetValue) error {
 		}
 	}
 	for _, flag := range slices.Concat(a.set, a.keep) {
+		if slices.Contains(a.keep, flag) && slices.Contains(names, flag) { // the name of a file may contain =
+			continue
+		}
 		name, _, hasValue := strings.Cut(flag, "=")
 		if !slices.Contains(names, name) {
 			return cli.Usagef("the new environment inherits no address or credential %q; remove that flag", name)
@@ -74,9 +87,14 @@ func (a *valueAnswers) check(values []*desired.SetValue) error {
 		return nil
 	}
 	first := status.ShellQuote(missing[0])
+	fix := "Answer for each, as in --set " + first + "=VALUE, or --keep " + first + " to use the same value."
+	if slices.ContainsFunc(values, func(v *desired.SetValue) bool { return v.Field == desired.FileField }) {
+		fix = "Answer for each with --set NAME=VALUE, or with --keep NAME to use the same value. " +
+			"To change a file, first put an edited copy in the new environment's folder, env/ENVIRONMENT/."
+	}
 	return policyedit.Refuse(
 		terminal.Sanitize("production's "+strings.Join(missing, ", ")+" may give the new environment access to its systems"),
-		terminal.Sanitize("Answer for each, as in --set "+first+"=VALUE, or --keep "+first+" to use the same value."))
+		terminal.Sanitize(fix))
 }
 
 // answer returns the line for an environment. It asks once for each value of production.
@@ -92,10 +110,17 @@ func (a *valueAnswers) answer(v *desired.SetValue, environment string) (desired.
 		}
 	}
 	line := *v
-	if answer != keepAnswer {
-		line.Value = strings.ReplaceAll(answer, environmentPlaceholder, environment)
-		line.Words = nil
+	if answer == keepAnswer {
+		return line, nil
 	}
+	if v.Field == desired.FileField {
+		own := desired.EnvironmentPath(environment, v.Name)
+		return line, policyedit.Refuse(terminal.Sanitize(environment+" needs its own copy of "+v.Name),
+			terminal.Sanitize("Create "+own+" in the deployment's folder, and run the command again."))
+	}
+	line.Value = strings.ReplaceAll(answer, environmentPlaceholder, environment)
+	line.Words = nil
+	line.Hooks = nil
 	return line, nil
 }
 
@@ -105,9 +130,15 @@ func (a *valueAnswers) ask(v *desired.SetValue) (string, error) {
 		fmt.Fprintln(a.out, "These values may give access to production's systems. Enter values for the new environment.")
 		fmt.Fprintln(a.out, "They are stored in plaintext, so leave a secret empty, and set it with jaco bootstrap secret.")
 	}
-	fmt.Fprintf(a.out, "%s has %s\n", v.Service,
-		terminal.Sanitize(nameOf(v)+"="+desired.HideSecrets("environment."+v.Name, textOf(v))))
-	fmt.Fprintf(a.out, "New %s (Enter for none, %s to keep it): ", terminal.Sanitize(nameOf(v)), keepAnswer)
+	name := terminal.Sanitize(nameOf(v))
+	shown := terminal.Sanitize(desired.HideSecrets("environment."+v.Name, textOf(v)))
+	if v.Field == desired.FileField {
+		fmt.Fprintf(a.out, "%s mounts %s\n", v.Service, shown)
+		fmt.Fprintf(a.out, "New %s (Enter to stop and write your own copy, %s to keep it): ", name, keepAnswer)
+	} else {
+		fmt.Fprintf(a.out, "%s has %s=%s\n", v.Service, name, shown)
+		fmt.Fprintf(a.out, "New %s (Enter for none, %s to keep it): ", name, keepAnswer)
+	}
 	answer, err := readLine(a.in)
 	if err != nil {
 		return "", fmt.Errorf("read the value of %s: %w", nameOf(v), err)
@@ -146,7 +177,7 @@ func (p *plan) answerRisks() error {
 		for _, risk := range a.deployment.Risks {
 			edit, err := p.editFor(a, risk)
 			if err == nil && edit != nil {
-				err = p.folder.answerRisk(a, risk.Key, edit)
+				err = p.writeAnswer(a, risk, edit)
 			}
 			if err != nil {
 				return err
@@ -158,6 +189,27 @@ func (p *plan) answerRisks() error {
 		}
 	}
 	return nil
+}
+
+// writeAnswer applies an edit. With --sign, it refuses a new value that looks like a secret, because the review would
+// refuse that value only after it has pushed the policy.
+func (p *plan) writeAnswer(a *addition, risk desired.Risk, edit desired.RiskEdit) error {
+	file := desired.EnvironmentPath(a.name, p.folder.override)
+	countSecrets := func() int { return len(secretguess.FindInFile(file, string(p.folder.files[file]))) }
+	before := countSecrets()
+	if err := p.folder.answerRisk(a, risk.Key, edit); err != nil {
+		return err
+	}
+	line, isValue := edit.(desired.SetValue)
+	isNew := isValue && line.Value != risk.Inherited.Value
+	if !p.signing.Sign || !isNew || countSecrets() <= before {
+		return nil
+	}
+	name := terminal.Sanitize(nameOf(&line))
+	return policyedit.Refuse("the new value of "+name+" looks like a secret, and would be pushed in plaintext",
+		"Leave it empty, as in --set "+status.ShellQuote(name)+"=, and set it with jaco bootstrap secret.\n"+
+			"If the value is public, omit --sign, and write this comment above its line in "+
+			p.folder.path(a.name, p.folder.override)+": # "+secretguess.PublicMark)
 }
 
 // editFor returns the edit for a risk of a new environment, or nil if the environment may share it with production.
@@ -180,12 +232,15 @@ func (f *folderEdit) answerRisk(a *addition, key string, edit desired.RiskEdit) 
 	answer := composeedit.RiskAnswer{
 		Deployment: a.deployment.Name, Prefix: f.production.Path(), Environment: a.name, Key: key, Edit: edit,
 	}
-	edited, err := answer.Apply(f.withPlaceholders(a.name))
+	trial := f.withPlaceholders(a.name)
+	edited, err := answer.Apply(trial)
 	if err != nil {
 		return policyedit.Refuse(fmt.Sprintf("%s would be invalid:\n%v", a.deployment.Reference(), err), manualHint)
 	}
-	for name := range f.files {
-		f.files[name] = edited[name]
-	}
+	maps.DeleteFunc(edited, func(name string, _ []byte) bool {
+		_, isInTrial := trial[name]
+		return isInTrial && !f.has(name) // a placeholder
+	})
+	maps.Copy(f.files, edited)
 	return nil
 }
