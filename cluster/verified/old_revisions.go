@@ -84,4 +84,4 @@ func (v *View) hasNamedDowngrades() bool { return v.Rules >= signing.RulesReleas
 func (a *Accepted) MayMoveToOtherImage() bool { return a.Rules < signing.RulesRelease9 }
 
 // checksReturningPorts reports whether every node refuses a rollback tag that publishes the port of a restricted route.
-func (v *View) checksReturningPorts() bool { return v.Rules >= signing.RulesRelease9 }
+func (r *Rollbacks) checksReturningPorts() bool { return r.View.Rules >= signing.RulesRelease9 }

@@ -188,7 +188,7 @@ func (r *Rollbacks) checkChange(running, back *Accepted) error {
 	if err := checkReturningVolumes(running.Desired, back.Desired, r.Volumes); err != nil {
 		return err
 	}
-	if r.View.checksReturningPorts() {
+	if r.checksReturningPorts() {
 		if err := checkReturningPorts(r.View.Deployments[r.Status.Name], running, back); err != nil {
 			return err
 		}
