@@ -117,6 +117,9 @@ func (e *Engine) Unpause(ctx context.Context, id string) error {
 	if cerrdefs.IsConflict(err) || cerrdefs.IsInternal(err) && strings.Contains(err.Error(), "is not paused") {
 		return nil
 	}
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return e.unpauseBlocked(ctx, id)
+	}
 	return translate(err)
 }
 

@@ -33,7 +33,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// unpauseTimeout limits the unpause in Recheck, which runs even if the caller's context has ended.
+// unpauseTimeout limits an unpause that runs even if the caller's context has ended.
 const unpauseTimeout = 10 * time.Second
 
 // Engine is a client for a Docker Engine. It selects containers by the label of one cluster.

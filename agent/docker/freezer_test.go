@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"os"
 	"testing"
 	"testing/fstest"
 )
@@ -27,6 +28,31 @@ func TestIsFrozen(t *testing.T) {
 		root := fstest.MapFS{"proc/42/cgroup": {Data: []byte(test.groups)}, test.file: {Data: []byte(test.content)}}
 		if got := isFrozen(root, "abc", 42); got != test.want {
 			t.Errorf("%s: isFrozen = %t, want %t", test.name, got, test.want)
+		}
+	}
+}
+
+func TestSetFrozen(t *testing.T) {
+	for groups, state := range map[string]freezer{
+		"7:freezer:/docker/abc\n": {file: "sys/fs/cgroup/freezer/docker/abc/freezer.state", frozen: "FROZEN"},
+		"0::/docker-abc.scope\n":  {file: "sys/fs/cgroup/docker-abc.scope/cgroup.freeze", frozen: "1"},
+	} {
+		root := t.TempDir()
+		err := os.CopyFS(root, fstest.MapFS{
+			"proc/1/cgroup":  {Data: []byte("0::/init.scope\n")},
+			"proc/42/cgroup": {Data: []byte(groups)},
+			state.file:       {Data: []byte(state.frozen)},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := setFrozen(root, "def", false); err == nil || !isFrozen(os.DirFS(root), "abc", 42) {
+			t.Errorf("%q: thawing another container: %v", groups, err)
+		}
+		for _, want := range []bool{false, true} {
+			if err := setFrozen(root, "abc", want); err != nil || isFrozen(os.DirFS(root), "abc", 42) != want {
+				t.Errorf("%q: frozen is not %t: %v", groups, want, err)
+			}
 		}
 	}
 }
