@@ -1,7 +1,6 @@
 package desired
 
 import (
-	"cmp"
 	"net/netip"
 	"strings"
 )
@@ -18,41 +17,9 @@ func (f *inheritanceFinder) fieldOf(s *Service, field string) *value {
 	return f.tree.child("services").child(s.Name).child(field)
 }
 
-// itemsOf returns the items of a value, which may be nil or a scalar.
-func itemsOf(v *value) []*value { return listOf(cmp.Or(v, &value{shape: list})).items }
-
-// writtenWords returns the items of a value without expanding their variables.
-func writtenWords(v *value) (words []string) {
-	for _, item := range itemsOf(v) {
-		words = append(words, cmp.Or(item.unexpanded, item.text))
-	}
-	return words
-}
-
-// writtenValue is like value.plain, but does not expand variables.
-func writtenValue(v *value) any {
-	switch {
-	case v.shape == list:
-		items := []any{}
-		for _, item := range v.items {
-			items = append(items, writtenValue(item))
-		}
-		return items
-	case v.shape == mapping:
-		entries := map[string]any{}
-		for _, e := range v.entries {
-			entries[e.key] = writtenValue(e.value)
-		}
-		return entries
-	case v.unexpanded != "":
-		return v.unexpanded
-	}
-	return v.scalar
-}
-
 func (f *inheritanceFinder) hostsInCommand(command *value) []string {
 	var words []string
-	for _, item := range itemsOf(command) {
+	for _, item := range (writtenField{command}).items() {
 		words = append(words, f.compilation.expander.display(f.maskedText(item)))
 	}
 	return f.hosts.outsideInCommand(strings.Join(words, " "))
@@ -67,7 +34,7 @@ func (f *inheritanceFinder) checkCommand(s *Service, field string, words []strin
 	if len(hosts) == 0 {
 		return
 	}
-	keep := SetValue{Service: s.Name, Field: field, Words: writtenWords(command)}
+	keep := SetValue{Service: s.Name, Field: field, Words: writtenField{command}.words()}
 	if command.shape != list {
 		keep.Value = keep.Words[0]
 		keep.Words = nil
@@ -78,18 +45,19 @@ func (f *inheritanceFinder) checkCommand(s *Service, field string, words []strin
 func (f *inheritanceFinder) checkHooks(s *Service, field string) {
 	hooks := f.fieldOf(s, field)
 	var hosts, commands []string
-	for _, hook := range itemsOf(hooks) {
-		commands = append(commands, strings.Join(writtenWords(hook.child("command")), " "))
+	for _, hook := range (writtenField{hooks}).items() {
+		commands = append(commands, strings.Join(writtenField{hook.child("command")}.words(), " "))
 		if f.isOwnLine(hook) {
 			continue
 		}
 		hosts = append(hosts, f.hostsInCommand(hook.child("command"))...)
-		for _, item := range itemsOf(hook.child("environment")) {
+		for _, item := range (writtenField{hook.child("environment")}).items() {
 			hosts = append(hosts, f.hosts.outside(f.maskedEntry(item))...)
 		}
 	}
 	if len(hosts) > 0 {
-		keep := SetValue{Service: s.Name, Field: field, Value: strings.Join(commands, "; "), Hooks: writtenValue(hooks)}
+		keep := SetValue{Service: s.Name, Field: field, Value: strings.Join(commands, "; ")}
+		keep.Hooks = writtenField{hooks}.plain()
 		f.recordField(keep, hosts)
 	}
 }
@@ -100,7 +68,7 @@ func (f *inheritanceFinder) checkExtraHosts(s *Service) {
 	}
 	entries := f.fieldOf(s, "extra_hosts")
 	var hosts []string
-	for _, item := range itemsOf(entries) {
+	for _, item := range (writtenField{entries}).items() {
 		text := f.maskedText(item)
 		address := strings.Trim(text[strings.IndexAny(text, "=:")+1:], "[]")
 		if _, err := netip.ParseAddr(address); err == nil && !f.hosts.has(address) && !f.isOwnLine(item) {
@@ -108,7 +76,7 @@ func (f *inheritanceFinder) checkExtraHosts(s *Service) {
 		}
 	}
 	if len(hosts) > 0 {
-		f.recordField(SetValue{Service: s.Name, Field: "extra_hosts", Words: writtenWords(entries)}, hosts)
+		f.recordField(SetValue{Service: s.Name, Field: "extra_hosts", Words: writtenField{entries}.words()}, hosts)
 	}
 }
 
