@@ -94,14 +94,14 @@ func TestPatchAnswersRouteRisks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newPatchTeam(t, patchLayouts["plain"])
-			for flags, want := range map[string]string{"": test.protected, " --choose 2": test.accepted} {
+			for flags, want := range map[string]string{"": test.protected, "--choose 2": test.accepted} {
 				check(t, m.Write(map[string]string{
 					"deployments/blog/compose.yaml": "services:\n  web: {image: web, " + test.service + "}\n",
 					"deployments/blog/jaco.yaml":    "routes:\n" + test.routes,
 				}))
 				out, _ := m.Streams("status plan --offline")
 				wantParts(t, out, "refused", "plan --offline --patch")
-				m.ApplyPatch("status plan --offline --patch" + flags)
+				m.ApplyPatch("status plan --offline --patch " + flags)
 				wantParts(t, strings.ReplaceAll(m.Sh("sed s/^/+/ deployments/blog/*"), `"`, ""), want)
 				wantParts(t, m.Run("", "status plan --offline"), "!refused", "!error")
 			}
