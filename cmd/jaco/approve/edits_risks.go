@@ -94,7 +94,7 @@ func (c riskCheck) compileEdited(unit string) *desired.Deployment {
 	return d
 }
 
-// compileAccepted returns the newest revision of a unit that the cluster has not refused, or nil if there is none.
+// compileAccepted returns the newest accepted revision of a unit, or nil if the cluster has accepted no revision.
 func (c riskCheck) compileAccepted(unit string) (*desired.Deployment, error) {
 	approved := c.cluster.Node.Units[unit]
 	at := slices.IndexFunc(c.status.Deployments, func(d status.Deployment) bool { return d.Name == unit })

@@ -51,7 +51,7 @@ func (h Hosts) Assignments(text []byte) (lines []string) {
 }
 
 // Mentions lists the mounted files and the routes of a new environment that name one of production's domains, or a host
-// below it that is none of the environment's own domains.
+// below it that the environment does not serve.
 func Mentions(d *desired.Deployment, own, production []string) (places []string) {
 	isProduction := func(host string) bool {
 		isParent := func(domain string) bool { return strings.HasSuffix("."+host, "."+strings.TrimPrefix(domain, "*.")) }

@@ -62,7 +62,7 @@ func (a *valueAnswers) fromFlags(v *desired.SetValue) (answer string, found bool
 	return "", false
 }
 
-// check returns an error if a flag matches no value, or if a value has no answer and nothing can be asked.
+// check returns an error if a flag matches no value, or if a value has no flag and the input is not a terminal.
 func (a *valueAnswers) check(values []*desired.SetValue) error {
 	var names, missing []string
 	for _, v := range values {

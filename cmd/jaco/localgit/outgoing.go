@@ -33,7 +33,7 @@ func Outgoing(
 	return commits, bases, err
 }
 
-// AddedBy returns the files of a commit that differ from those of its first parent, without the removed files.
+// AddedBy returns the files that a commit adds or changes, compared with its first parent.
 func AddedBy(ctx context.Context, dir string, commit signing.Hash) ([]Edit, error) {
 	edits, err := diffTree(ctx, dir, "--root", "--no-commit-id", "--diff-merges=first-parent", commit.String())
 	return slices.DeleteFunc(edits, func(edit Edit) bool { return edit.Blob.IsZero() }), err
