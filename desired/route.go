@@ -122,8 +122,9 @@ func (r *Route) Equal(o *Route) bool {
 		r.Auth.Equal(o.Auth) && r.Options.Equal(o.Options) && r.File == o.File && r.Line == o.Line
 }
 
-// RouteAuth is the login that a route requires. Exactly one field is set. Its JSON encoding is part
-// of edgestate.State, so fields may be added but never renamed.
+// RouteAuth is the login that a route requires. A revision sets one method. While revisions with different methods
+// serve, the route has all of them. The JSON encoding is part of edgestate.State, so fields may be added but never
+// renamed.
 type RouteAuth struct {
 	// Basic names an entry under secrets in the compose file, which is an encrypted htpasswd file.
 	Basic   string       `json:"basic,omitempty"`

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -18,17 +19,21 @@ type authenticator interface {
 	removeCredentials(header http.Header)
 }
 
-// authenticatorFor returns the authenticator for a login.
-func (s *Server) authenticatorFor(auth *desired.RouteAuth) authenticator {
-	switch {
-	case auth.Basic != "":
-		return s.basic
-	case auth.Forward != nil:
-		return forwardAuth{s}
-	case auth.OIDC != nil:
-		return s.oidc
+// authenticatorsFor returns the authenticator for each method of a login.
+func (s *Server) authenticatorsFor(auth *desired.RouteAuth) (all []authenticator) {
+	if auth.Basic != "" {
+		all = append(all, s.basic)
 	}
-	return unknownLogin{}
+	if auth.Forward != nil {
+		all = append(all, forwardAuth{s})
+	}
+	if auth.OIDC != nil {
+		all = append(all, s.oidc)
+	}
+	if all == nil {
+		all = append(all, unknownLogin{})
+	}
+	return all
 }
 
 // unknownLogin refuses all requests. It handles a login method that a newer jacod has sent.
@@ -85,7 +90,7 @@ func (h *handler) authenticate(w http.ResponseWriter, r *http.Request, serving *
 		if isAllowedPreflight(r, to.config.Auth.CORS) {
 			continue
 		}
-		found, ok := h.server.authenticatorFor(to.config.Auth).authenticate(w, r, to)
+		found, ok := h.server.checkLogin(w, r, to)
 		if !ok {
 			return nil, false
 		}
@@ -94,7 +99,22 @@ func (h *handler) authenticate(w http.ResponseWriter, r *http.Request, serving *
 		}
 	}
 	for _, to := range protected {
-		h.server.authenticatorFor(to.config.Auth).removeCredentials(r.Header)
+		for _, method := range h.server.authenticatorsFor(to.config.Auth) {
+			method.removeCredentials(r.Header)
+		}
+	}
+	return identity, true
+}
+
+// checkLogin checks a request against each login method of a route, and merges the identity headers.
+func (s *Server) checkLogin(w http.ResponseWriter, r *http.Request, protected *route) (http.Header, bool) {
+	identity := http.Header{}
+	for _, method := range s.authenticatorsFor(protected.config.Auth) {
+		found, ok := method.authenticate(w, r, protected)
+		if !ok {
+			return nil, false
+		}
+		maps.Copy(identity, found)
 	}
 	return identity, true
 }

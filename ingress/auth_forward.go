@@ -179,6 +179,9 @@ func authRequestHeader(r *http.Request, protected *route) http.Header {
 	if values := r.Header["Authorization"]; values != nil { // a credential, even if it is also an identity header
 		header["Authorization"] = values
 	}
+	if protected.config.Auth.Basic != "" { // the password belongs to the route's other method
+		delete(header, "Authorization")
+	}
 	if header["User-Agent"] == nil {
 		header.Set("User-Agent", "") // prevents net/http's default
 	}

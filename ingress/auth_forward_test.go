@@ -165,3 +165,28 @@ func TestPreflightPassesTheLogin(t *testing.T) {
 		}
 	}
 }
+
+func TestRequestPassesEachLoginMethod(t *testing.T) {
+	store := &passwordStore{files: map[string]string{"1": passwordLine(t, "team", "secret")}}
+	w := start(t, store.install)
+	sso := replica(t, "sso", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header["Authorization"] != nil {
+			t.Error("the auth service received the password")
+		}
+		sessionService(w, r)
+	}))
+	config := basicConfig(replica(t, "web", showHeaders("Remote-User", "Authorization")), "1")
+	config.Routes[0] = withForwardAuth(config.Routes[0], sso)
+	config.Routes[0].Auth.Basic = "users"
+	w.set(config)
+	password := withPassword("team", "secret")
+	if got := w.get("a.example", "/", withSession); got.status != http.StatusUnauthorized {
+		t.Errorf("with only a session: %+v", got)
+	}
+	if got := w.get("a.example", "/", password); got.status != http.StatusFound {
+		t.Errorf("with only a password: %+v", got)
+	}
+	if got := w.get("a.example", "/", password, withSession); got.body != "[ada][]" {
+		t.Errorf("with both: %+v", got)
+	}
+}

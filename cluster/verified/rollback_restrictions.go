@@ -42,7 +42,7 @@ func passwordFileOf(d *desired.Deployment, auth *desired.RouteAuth) string {
 // port that bypasses a route's restrictions.
 func checkReturningPorts(newest, running, back *Accepted) error {
 	d := routeSources{running: back, newest: newest}.restricted()
-	for _, route := range d.Routes {
+	for _, route := range slices.Concat(running.Desired.Routes, d.Routes) {
 		if !isRestricted(route) || isRedirect(route) {
 			continue
 		}
@@ -64,6 +64,9 @@ func checkReturningPorts(newest, running, back *Accepted) error {
 func publishedAddresses(s *desired.Service, port uint16) (addresses []netip.Addr) {
 	if s == nil {
 		return nil
+	}
+	if s.Container.Isolation.Network == desired.HostNetwork {
+		return []netip.Addr{netip.IPv4Unspecified()}
 	}
 	for _, p := range s.Container.Ports {
 		address, err := netip.ParseAddr(p.HostIP)

@@ -87,3 +87,26 @@ func TestRollbackPublishesNoPortOfARestrictedRoute(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackToARevisionWithoutTheRoute(t *testing.T) {
+	for name, expose := range map[string]func(*desired.Container){
+		"host network":   func(c *desired.Container) { c.Isolation.Network = desired.HostNetwork },
+		"published port": func(c *desired.Container) { c.Ports = []desired.Port{{Container: 80, Protocol: "tcp"}} },
+	} {
+		first := shopRevision(1, nil, func(d *desired.Deployment) {
+			d.Routes = nil
+			expose(&d.Services[1].Container)
+		})
+		second := shopRevision(2, first, func(d *desired.Deployment) {
+			d.Routes = []desired.Route{allowing("192.0.2.0/24")}
+		})
+		r := Rollbacks{
+			View:   &View{Rules: signing.RulesNewest, Deployments: map[string]*Accepted{"shop": second}},
+			Status: cluster.DeploymentStatus{Name: "shop", Converged: second.Revision},
+		}
+		r.Status.Releases = []signing.Hash{first.Revision}
+		if _, err := r.To(first.Revision); err == nil || !strings.Contains(err.Error(), "publishes port 80") {
+			t.Errorf("%s: the error is %v", name, err)
+		}
+	}
+}

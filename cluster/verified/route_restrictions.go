@@ -129,11 +129,7 @@ func withEarlierRestrictions(d, earlier *desired.Deployment) *desired.Deployment
 	always := func(desired.Route) bool { return true }
 	out.Routes = mergeRoutes(d.Routes, earlier.Routes, always, func(route, old *desired.Route) {
 		route.Allow = commonClients(route.Allow, old.Allow)
-		service := ownAuthService(old)
-		isSuperseded := route.Auth != nil && service != "" && d.Service(service) == nil
-		if !isSuperseded && chooseLogin(old.Auth, route.Auth) != route.Auth {
-			takeLogin(&out, route, earlier, old)
-		}
+		addLogin(&out, route, earlier, old, commonLogin(old.Auth, route.Auth))
 	})
 	return &out
 }
@@ -160,42 +156,23 @@ func withNewerRestrictions(d, newer *desired.Deployment, kept map[string]signing
 		if next.Allow != nil && slices.Equal(route.Allow, noClients()) {
 			route.Allow = next.Allow // a rollback lasts until the next commit, so it must not shut out all clients
 		}
-		if chooseLogin(route.Auth, next.Auth) != route.Auth {
-			takeLogin(&out, route, newer, next)
-		}
+		addLogin(&out, route, newer, next, commonLogin(route.Auth, next.Auth))
 	})
 	return &out
 }
 
-// chooseLogin returns the login for a route that serves two revisions. A request can pass only one login. The earlier
-// login applies, because the earlier service may depend on its method, and a newer auth service may not be running. A
-// change of its users applies immediately, unless it only adds OIDC users.
-func chooseLogin(earlier, newer *desired.RouteAuth) *desired.RouteAuth {
-	switch {
-	case earlier == nil || newer == nil:
-		return cmp.Or(earlier, newer)
-	case earlier.Basic != "" && newer.Basic != "":
-		return newer
-	case earlier.OIDC != nil && newer.OIDC != nil && removesUsers(earlier.OIDC, newer.OIDC):
-		return newer
-	}
-	return earlier
-}
-
-// removesUsers reports whether the newer rule lacks an entry of the earlier rule.
-func removesUsers(earlier, newer *desired.OIDCRule) bool {
-	lacksGroup := func(group string) bool { return !slices.Contains(newer.Groups, group) }
-	lacksEmail := func(email string) bool { return !slices.Contains(newer.Emails, email) }
-	return slices.ContainsFunc(earlier.Groups, lacksGroup) || slices.ContainsFunc(earlier.Emails, lacksEmail)
-}
-
-// takeLogin gives a route of d the login of another route, which belongs to source. The route keeps its certificate,
-// but never asks for credentials in plaintext if the other route has TLS.
-func takeLogin(d *desired.Deployment, route *desired.Route, source *desired.Deployment, other *desired.Route) {
-	if route.Domain == "" {
+// addLogin gives a route of d the login that it has in common with another route, which belongs to source. The route
+// keeps its certificate, but never asks for credentials in plaintext if the other route has TLS. It keeps its own login
+// if d does not run the other route's auth service.
+func addLogin(d *desired.Deployment, route *desired.Route, source *desired.Deployment, other *desired.Route,
+	common *desired.RouteAuth,
+) {
+	service := ownAuthService(other)
+	isSuperseded := route.Auth != nil && service != "" && d.Service(service) == nil
+	if route.Domain == "" || isSuperseded || common.Equal(route.Auth) {
 		return
 	}
-	route.Auth = other.Auth
+	route.Auth = common
 	if route.TLS.Mode == desired.TLSOff && other.TLS.Mode != "" {
 		route.TLS = other.TLS
 		addCertificate(d, source, other.TLS)

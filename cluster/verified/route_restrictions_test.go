@@ -29,6 +29,11 @@ func allowRoutes(text string, port uint16) (routes []desired.Route) {
 		"ops":     {OIDC: &desired.OIDCRule{Groups: []string{"ops"}}},
 		"ops+dev": {OIDC: &desired.OIDCRule{Groups: []string{"dev", "ops"}}},
 		"sso":     {Forward: &desired.ForwardAuth{Service: "sso"}},
+		"staff":   {Forward: &desired.ForwardAuth{Deployment: "id", Service: "sso", Path: "/auth?group=staff"}},
+		"admins":  {Forward: &desired.ForwardAuth{Deployment: "id", Service: "sso", Path: "/auth?group=admins"}},
+		"v2":      {Forward: &desired.ForwardAuth{Deployment: "id", Service: "sso", Path: "/v2/auth"}},
+		"both":    {Basic: "users", OIDC: &desired.OIDCRule{Groups: []string{"ops"}}},
+		"cors":    {Basic: "users", CORS: &desired.CORSRule{Origins: []string{"*"}}},
 	}
 	for item := range strings.SplitSeq(text, ", ") {
 		words := strings.Fields(item)
@@ -73,6 +78,10 @@ func TestRollbackKeepsRoutesRestricted(t *testing.T) {
 			before: "*.x/, *.x/admin login", after: "*.x/, a.x/ office",
 			want: "*.x/, *.x/admin login, a.x/ office, a.x/admin office login",
 		},
+		"other method":         {before: "a.x/ login", after: "a.x/ ops", want: "a.x/ both"},
+		"new auth service":     {before: "a.x/ login", after: "a.x/ sso", want: "a.x/ login"},
+		"other query":          {before: "a.x/ staff", after: "a.x/ admins", want: "a.x/ admins"},
+		"other auth path":      {before: "a.x/ staff", after: "a.x/ v2", want: "a.x/ staff"},
 		"overlapping":          {before: "a.x/ office", after: "a.x/ desk home", want: "a.x/ desk"},
 		"moved domain":         {before: "a.x/", after: "b.x/, b.x/admin office", want: "a.x/, a.x/admin office"},
 		"dropped domain":       {before: "a.x/, b.x/", after: "a.x/ office", want: "a.x/ office, b.x/ office"},
@@ -136,7 +145,8 @@ func TestRolloutKeepsRoutesRestricted(t *testing.T) {
 		"login removed":     {"a.x/ login", "a.x/", "a.x/ login"},
 		"login added":       {"a.x/", "a.x/ login", "a.x/ login"},
 		"login for a list":  {"a.x/ login", "a.x/ office", "a.x/ office login"},
-		"other method":      {"a.x/ login", "a.x/ ops", "a.x/ login"},
+		"other method":      {"a.x/ login", "a.x/ ops", "a.x/ both"},
+		"origin added":      {"a.x/ login", "a.x/ cors", "a.x/ login"},
 		"sso replaced":      {"a.x/ sso", "a.x/ ops", "a.x/ ops"},
 		"group added":       {"a.x/ ops", "a.x/ ops+dev", "a.x/ ops"},
 		"group removed":     {"a.x/ ops+dev", "a.x/ ops", "a.x/ ops"},
