@@ -75,3 +75,18 @@ func TestNewCopyRepeatsFailedBackup(t *testing.T) {
 		}
 	}
 }
+
+func TestRevokedTokenStartsStateBackupImmediately(t *testing.T) {
+	in := scheduleInput()
+	in.HasFullState = true
+	in.Tokens = []cluster.Token{{ID: "01"}}
+	first, _ := Due(in)
+	in.Last = func(cluster.DataName) cluster.Backup {
+		saved := cluster.BackupEntry{At: scheduleStart, Branch: first[0].Branch}
+		return cluster.Backup{Saved: scheduleStart, Entries: []cluster.BackupEntry{saved}}
+	}
+	in.Tokens[0].RevokeReason = "leaked"
+	if due, _ := Due(in); len(due) != 1 {
+		t.Errorf("%d backups are due, want 1", len(due))
+	}
+}

@@ -21,7 +21,8 @@ const dataSwitchInterval = time.Minute
 type stateFingerprint uint64
 
 // keys changes with the cluster's keys and the passwords of its backup targets. A cluster that is restored
-// from an earlier backup could not read newer secrets and backups. It also changes when a recovery file is outdated.
+// from an earlier backup could not read newer secrets and backups. It also changes when a recovery file is outdated,
+// and when a token is revoked, which a recovery would revive.
 func (f stateFingerprint) keys() uint32 { return uint32(f >> 32) }
 
 func newStateFingerprint(in *Input) stateFingerprint {
@@ -38,6 +39,11 @@ func describeKeys(in *Input) []byte {
 	for i := range in.View.Cluster.Backup.Targets {
 		if t := &in.View.Cluster.Backup.Targets[i]; t.Password != "" {
 			text = fmt.Appendf(text, " %q %q", t.Name, t.Password)
+		}
+	}
+	for i := range in.Tokens {
+		if token := &in.Tokens[i]; token.RevokeReason != "" {
+			text = fmt.Appendf(text, "%q\n", token.ID)
 		}
 	}
 	if settings := in.View.Cluster.Backup; settings.RecoveryKeys != nil {
@@ -68,8 +74,7 @@ func VolumeTargets(settings *desired.Backup, records []cluster.Backup) (used []*
 }
 
 // describeData lists the Docker volumes that the deployments select, their live copies, and the nodes of
-// host paths. It omits unnamed volumes, because each run of a job may create one. It also lists the revoked tokens,
-// which a recovery would otherwise revive.
+// host paths. It omits unnamed volumes, because each run of a job may create one.
 func describeData(in *Input) (text []byte) {
 	for _, name := range slices.Sorted(maps.Keys(in.View.Deployments)) {
 		for d, i := in.View.Deployments[name].Desired, 0; d != nil && i < len(d.Volumes); i++ {
@@ -79,11 +84,6 @@ func describeData(in *Input) (text []byte) {
 	for i := range in.Volumes {
 		if v := &in.Volumes[i]; v.Written && v.PinsService() && !v.Unnamed() {
 			text = fmt.Appendf(text, "%q %q %d %d\n", v.DockerName, v.Node, v.Generation, v.Branch)
-		}
-	}
-	for i := range in.Tokens {
-		if token := &in.Tokens[i]; token.RevokeReason != "" {
-			text = fmt.Appendf(text, "%q\n", token.ID)
 		}
 	}
 	for i := range in.HostPaths {
