@@ -4,10 +4,12 @@ import (
 	"context"
 	"io/fs"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/readers"
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
@@ -50,6 +52,7 @@ func (p *planner) listedReaders(tree signing.Hash, file string) []string {
 func (p *planner) describeReaders(ctx context.Context, unit, file string, listed, gained []string) {
 	folder, environment := signing.SplitUnitName(p.Environments, unit)
 	own := p.folderRecipients(ctx, folder)
+	p.refuseForeignReader(unit, file, gained, own)
 	var names, unexpected []string
 	for _, key := range listed {
 		name, isOwn := own[key]
@@ -72,6 +75,24 @@ func (p *planner) describeReaders(ctx context.Context, unit, file string, listed
 	if len(unexpected) > 0 && !isRefused {
 		p.plan.Warnf(status.CodeSecretRisk, "%s can be read by %s, who may not approve it for %s; check that before you push, because the push reveals the secret",
 			file, strings.Join(unexpected, ", "), p.displayName(unit))
+	}
+}
+
+// refuseForeignReader refuses a file in env/NAME/ that another environment can decrypt. The parameter names is the result
+// of folderRecipients.
+func (p *planner) refuseForeignReader(unit, file string, gained []string, names map[string]string) {
+	folder, environment := signing.SplitUnitName(p.Environments, unit)
+	if !strings.HasPrefix(file, path.Join("deployments", folder, signing.EnvironmentsDir, environment)+"/") {
+		return
+	}
+	foreign := maps.Clone(names)
+	maps.DeleteFunc(foreign, func(_, name string) bool { return name == p.displayName(unit) })
+	if found := review.FindForeignReader(file, gained, foreign); found != nil {
+		advice := "Delete the file, and set new values with: jaco bootstrap secret " + status.ShellQuote(file)
+		p.plan.Refused = append(p.plan.Refused, Refusal{
+			Unit: unit, Environment: environment, File: file, Reason: reasonRecipient,
+			Message: found.String() + "\n" + advice,
+		})
 	}
 }
 

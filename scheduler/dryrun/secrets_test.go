@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 func TestSecrets(t *testing.T) {
@@ -115,6 +116,38 @@ func wantMessages(t *testing.T, plan *Plan, refused, warning string) {
 	for want, got := range map[*string][]string{&refused: errs, &warning: plan.Warnings} {
 		if (*want == "") != (len(got) == 0) || !strings.Contains(strings.Join(got, "\n"), *want) {
 			t.Errorf("got %q, want %q", got, *want)
+		}
+	}
+}
+
+func TestSecretOfOneEnvironmentHasNoForeignReader(t *testing.T) {
+	data, err := os.ReadFile("../../desired/sops/testdata/other-recipient/db.sops.env")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const stagingRecipient = "age1tctqvsdeddj2cxlku4kkanmwqvsfwcw873xtnwsr76fm5fnrm9sst79yz6"
+	keyOf := func(_ context.Context, unit string) (Key, error) {
+		if unit == "shop--staging" {
+			return Key{Recipient: stagingRecipient}, nil
+		}
+		return Key{Recipient: "age1prod"}, nil
+	}
+	base := twoEnvironments().tree(t)
+	trust, err := signing.LoadTreeTrust(base, base.Root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for environment, want := range map[string]string{"prod": "staging can read", "staging": ""} {
+		change := fleet{"deployments/shop/env/" + environment + "/db.sops.env": string(data)}
+		plan, err := ComputeOffline(t.Context(), Input{
+			Tree: twoEnvironments().with(change).tree(t), Trust: trust, Accepted: base, Base: base.Root,
+			Environments: []string{"prod", "staging"}, Key: keyOf, Now: time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if plan.WouldRefuse() != (want != "") || want != "" && !strings.Contains(plan.Refused[0].Message, want) {
+			t.Errorf("a file of %s: the refusals are %+v, want %q", environment, plan.Refused, want)
 		}
 	}
 }
