@@ -32,8 +32,8 @@ type Config struct {
 	ProxyProtocolFrom []netip.Prefix
 	// LoginCookies are removed from the requests to all services but those that they name.
 	LoginCookies desired.LoginCookies
-	// AuthDeployments, unless it is empty, lists the only deployments that receive the other well-known login cookies.
-	AuthDeployments []string
+	// AuthServices decides which deployments receive the other well-known login cookies.
+	AuthServices edgestate.AuthServices
 	// Cluster is the cluster ID. Addresses are the addresses that the ingress nodes advertise to
 	// other nodes.
 	Cluster   string
@@ -139,7 +139,7 @@ func Build(state *edgestate.State) Config {
 		config.OIDC, config.ProxyProtocolFrom, config.LoginCookies = in.OIDC, in.ProxyProtocolFrom, in.LoginCookies
 	}
 	config.PasswordFiles = state.PasswordFiles
-	config.AuthDeployments = state.AuthDeployments
+	config.AuthServices = state.AuthServices
 	authTargets := authTargetsOf(state)
 	total := 0
 	for i := range state.Routes {

@@ -2,30 +2,30 @@ package ingress
 
 import (
 	"net/http"
-	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/ingress/cookies"
 )
 
-// Staging's auth service has the same cookie names as production's, often for the same parent domain. The browser
-// therefore gets staging's cookies under a name such as authelia_session~sso--staging, and neither service can receive or
-// overwrite the other's session.
+// Several auth services can have the same cookie names for the same parent domain, such as staging's and production's.
+// The browser therefore gets a login cookie under a name such as authelia_session~sso--staging, and no other deployment
+// can receive or overwrite it. The cookies of production's only auth service keep their names.
 
 // ownerSeparator precedes the deployment in the name of such a cookie.
 const ownerSeparator = "~"
 
 // loginCookies decides which services receive the cookies of auth services.
 type loginCookies struct {
-	listed          desired.LoginCookies
-	authDeployments []string
+	listed desired.LoginCookies
+	auth   edgestate.AuthServices
 }
 
 // hasDefaultRule reports whether a cookie is a well-known login cookie for which cluster.yaml has no rule.
 func (l *loginCookies) hasDefaultRule(name string) bool {
 	_, isListed := l.listed.Hides(name, "", "")
-	return len(l.authDeployments) > 0 && !isListed && desired.IsKnownLoginCookie(name)
+	return l.auth.InUse && !isListed && desired.IsKnownLoginCookie(name)
 }
 
 // nameFor returns the name under which a service receives a browser's cookie, or "" if the cookie is hidden.
@@ -36,30 +36,34 @@ func (l *loginCookies) nameFor(name, deployment, service string) string {
 	if !l.hasDefaultRule(name) {
 		return name
 	}
-	original, owner, hasOwner := strings.Cut(name, ownerSeparator)
-	isReceiver := owner == deployment
-	if !hasOwner {
-		isReceiver = !inFurtherEnvironment(deployment) && slices.Contains(l.authDeployments, deployment)
-	}
-	if !isReceiver {
+	original, _, _ := strings.Cut(name, ownerSeparator)
+	if name != l.browserName(original, deployment) {
 		return ""
 	}
 	return original
 }
 
+// browserName returns the name under which a browser stores a deployment's login cookie.
+func (l *loginCookies) browserName(name, deployment string) string {
+	if !l.renames(deployment) {
+		return name
+	}
+	return name + ownerSeparator + deployment
+}
+
 // filter removes the login cookies that a service may not receive from a request to that service.
 func (l *loginCookies) filter(header http.Header, deployment, service string) {
-	if len(l.listed)+len(l.authDeployments) > 0 {
+	if len(l.listed) > 0 || l.auth.InUse {
 		cookies.Rename(header, func(name string) string { return l.nameFor(name, deployment, service) })
 	}
 }
 
 // renames reports whether addOwner can change a response of a deployment.
 func (l *loginCookies) renames(deployment string) bool {
-	return len(l.authDeployments) > 0 && inFurtherEnvironment(deployment)
+	return l.auth.InUse && deployment != l.auth.OnlyDeployment
 }
 
-// addOwner renames the login cookies in a response of a further environment.
+// addOwner renames the login cookies in a deployment's response.
 func (l *loginCookies) addOwner(header http.Header, deployment string) {
 	if !l.renames(deployment) {
 		return
@@ -67,11 +71,9 @@ func (l *loginCookies) addOwner(header http.Header, deployment string) {
 	for i, line := range header["Set-Cookie"] {
 		name, rest, _ := strings.Cut(line, "=")
 		name = strings.TrimSpace(name)
-		if l.hasDefaultRule(name) && !strings.Contains(name, ownerSeparator) {
-			header["Set-Cookie"][i] = name + ownerSeparator + deployment + "=" + rest
+		if l.hasDefaultRule(name) {
+			original, _, _ := strings.Cut(name, ownerSeparator)
+			header["Set-Cookie"][i] = l.browserName(original, deployment) + "=" + rest
 		}
 	}
 }
-
-// inFurtherEnvironment recognizes a name such as shop--staging.
-func inFurtherEnvironment(deployment string) bool { return strings.Contains(deployment, "--") }

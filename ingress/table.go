@@ -83,7 +83,7 @@ func newTable(config Config, before *table, known map[backendKey]*backend, now t
 		wildcards: map[string]*node{},
 		streams:   make(map[uint16]*stream, len(config.Streams)),
 		cluster:   config.Cluster, addresses: config.Addresses, proxies: config.TrustedProxies,
-		balancers: config.ProxyProtocolFrom, loginCookies: loginCookies{config.LoginCookies, config.AuthDeployments},
+		balancers: config.ProxyProtocolFrom, loginCookies: loginCookies{config.LoginCookies, config.AuthServices},
 		generation: before.generation + 1, routes: make([]*route, 0, len(config.Routes)), oidcDomains: oidcDomainsOf(config.Routes),
 	}
 	nodes := make([]node, len(config.Routes)) // one allocation for all hosts

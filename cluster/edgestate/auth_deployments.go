@@ -8,7 +8,28 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// authDeployments returns the value of State.AuthDeployments.
+// AuthServices describes the deployments that run an auth service.
+type AuthServices struct {
+	// InUse is set if a route has forward auth.
+	InUse bool `json:"in_use"`
+	// OnlyDeployment names the deployment of the first environment that runs an auth service, unless several do.
+	OnlyDeployment string `json:"only_deployment,omitempty"`
+}
+
+func authServices(v *verified.View) AuthServices {
+	names := authDeployments(v)
+	services := AuthServices{InUse: len(names) > 0}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		folder, _ := v.Locate(name)
+		return folder != name
+	})
+	if len(names) == 1 {
+		services.OnlyDeployment = names[0]
+	}
+	return services
+}
+
+// authDeployments returns the deployments that run an auth service, or nil if no route has forward auth.
 func authDeployments(v *verified.View) (names []string) {
 	for name, a := range v.Deployments {
 		for i := 0; a.Desired != nil && i < len(a.Desired.Routes); i++ {

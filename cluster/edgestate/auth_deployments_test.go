@@ -1,14 +1,13 @@
 package edgestate
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-func TestAuthDeployments(t *testing.T) {
+func TestAuthServices(t *testing.T) {
 	running := func(image string) *verified.Accepted {
 		service := desired.Service{Name: "app", Container: desired.Container{Image: image}}
 		return &verified.Accepted{Desired: &desired.Deployment{Services: []desired.Service{service}}}
@@ -20,12 +19,21 @@ func TestAuthDeployments(t *testing.T) {
 		"sso":     running("sso:1"),
 		"wiki":    running("quay.io/oauth2-proxy/oauth2-proxy:v7"),
 	}}
-	if got := authDeployments(view); got != nil {
-		t.Errorf("without forward auth: %q", got)
+	expect := func(step string, want AuthServices) {
+		t.Helper()
+		if got := authServices(view); got != want {
+			t.Errorf("%s: got %+v, want %+v", step, got, want)
+		}
 	}
+	expect("without forward auth", AuthServices{})
 	login := &desired.RouteAuth{Forward: &desired.ForwardAuth{Deployment: "sso", Service: "app"}}
 	view.Deployments["admin"].Desired.Routes = []desired.Route{{Auth: login}}
-	if got, want := authDeployments(view), []string{"sso", "wiki"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	expect("with two auth services", AuthServices{InUse: true})
+
+	view.Environments = []string{"prod", "staging"}
+	staging := view.Deployments["wiki"]
+	staging.Desired.Environment = "staging"
+	view.Deployments["wiki--staging"] = staging
+	delete(view.Deployments, "wiki")
+	expect("with one in each environment", AuthServices{InUse: true, OnlyDeployment: "sso"})
 }

@@ -33,14 +33,14 @@ type Cache struct {
 
 // viewSummary holds the data that depends only on the running view.
 type viewSummary struct {
-	source          *verified.View
-	names           []string // the deployments, sorted
-	declared        verified.Networks
-	hasRoutes       bool
-	certificates    []Certificate
-	passwordFiles   []PasswordFile
-	serviceNames    map[string][]string
-	authDeployments []string
+	source        *verified.View
+	names         []string // the deployments, sorted
+	declared      verified.Networks
+	hasRoutes     bool
+	certificates  []Certificate
+	passwordFiles []PasswordFile
+	serviceNames  map[string][]string
+	authServices  AuthServices
 
 	// The running view depends only on these two inputs, unless readsMore is set. That is so while a revision may be
 	// held, or replicas of several revisions may serve a restricted route.
@@ -59,7 +59,7 @@ func (c *viewSummary) update(s *cluster.Snapshot, accepted *verified.View) {
 		*c = viewSummary{
 			source: v, names: slices.Sorted(maps.Keys(v.Deployments)), declared: v.NetworksAfter(c.source, c.declared),
 			hasRoutes: hasRoutes(v), certificates: RouteCertificates(v), passwordFiles: PasswordFiles(v),
-			serviceNames: serviceNames(v), authDeployments: authDeployments(v),
+			serviceNames: serviceNames(v), authServices: authServices(v),
 		}
 	}
 	c.accepted = accepted
