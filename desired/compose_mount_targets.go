@@ -53,6 +53,7 @@ func hasDuplicateTarget(tree *value) bool {
 func (c *compilation) withCleanedTargets() *compilation {
 	next := newCompilation(c.files, c.name, c.prefix).in(c.environmentName)
 	next.setOptions(Options{Strict: c.rep.strict, Legacy: c.legacy, KeepProxyLabels: c.keepProxyLabels})
+	next.digests = c.digests
 	next.rep.trace.complete = c.rep.trace.complete
 	*next.budget = *c.budget // both attempts count
 	next.targets = matchCleaned

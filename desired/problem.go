@@ -34,6 +34,8 @@ type Problem struct {
 	Message string
 	// Grantable is set if the problem is only a privilege that an `allow` entry in trust.yaml can grant.
 	Grantable bool `json:"-"`
+	// Privilege names that privilege.
+	Privilege string `json:"-"`
 	// IsRisk is set if the problem is a Risk that the revision adds.
 	IsRisk bool `json:"-"`
 	// MissingSecret is set if the problem is an encrypted file that does not exist. It is the path in the repository at
@@ -100,6 +102,7 @@ type report struct {
 	sources          *[]source          // the compose files, indexed by the upper bits of a line number
 	jobs             map[string]bool    // names of the services that were written as jobs
 	hints            map[string]Problem // by file; added to the problems if the file has any
+	unset            map[int][]string   // see compilation.unset
 	plaintextSecrets bool               // expect plaintext secrets, because the file is not from a repository
 	budget           *budget            // nil if the work is not counted
 	strict           bool               // see Options.Strict
@@ -121,6 +124,7 @@ func newReport(file string) *report {
 	return &report{
 		file: file, problems: &Problems{}, notes: &[]Note{}, nearLimits: new(limit.Warnings),
 		sources: &[]source{}, jobs: map[string]bool{}, hints: map[string]Problem{},
+		unset: map[int][]string{},
 	}
 }
 
@@ -129,6 +133,7 @@ func (r *report) forFile(file string) *report {
 	return &report{
 		file: file, problems: r.problems, notes: r.notes, nearLimits: r.nearLimits,
 		sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget, strict: r.strict, legacy: r.legacy,
+		unset: r.unset,
 	}
 }
 
@@ -140,10 +145,20 @@ func (r *report) withLists(problems *Problems, notes *[]Note) *report {
 }
 
 func (r *report) addf(line int, field, format string, args ...any) {
+	message := r.withUnsetVariable(fmt.Sprintf(format, args...), line)
 	file, line := r.splitLine(line)
 	*r.problems = append(*r.problems, Problem{
-		File: sanitize(file), Line: line, Field: sanitize(r.originalField(field)), Message: sanitize(fmt.Sprintf(format, args...)),
+		File: sanitize(file), Line: line, Field: sanitize(r.originalField(field)), Message: sanitize(message),
 	})
+}
+
+// withUnsetVariable adds the first unset variable of a line to a message, because it is the likely cause.
+func (r *report) withUnsetVariable(message string, line int) string {
+	names := r.unset[line]
+	if len(names) == 0 || strings.Contains(message, " is not set") {
+		return message
+	}
+	return message + "; variable " + display.Shorten(names[0], maxQuoted) + " is not set, so set it in a committed .env"
 }
 
 func (r *report) notef(line int, field, format string, args ...any) {
@@ -158,7 +173,11 @@ func (r *report) warnf(line int, field, format string, args ...any) {
 }
 
 // markGrantable sets Problem.Grantable in the last problem.
-func (r *report) markGrantable() { (*r.problems)[len(*r.problems)-1].Grantable = true }
+func (r *report) markGrantable(privilege string) {
+	last := &(*r.problems)[len(*r.problems)-1]
+	last.Grantable = true
+	last.Privilege = privilege
+}
 
 func (r *report) failed() bool { return len(*r.problems) > 0 }
 

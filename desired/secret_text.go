@@ -1,8 +1,6 @@
 package desired
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,8 +18,7 @@ type SecretPart struct {
 	Text string `json:",omitempty"`
 
 	Variable string `json:",omitempty"`
-	// Digest is the hash of the variable's ciphertext. SOPS keeps the ciphertext of the values that an
-	// edit does not change.
+	// Digest changes with the variable's value; see secretDigests.
 	Digest string `json:",omitempty"`
 
 	Operator string     `json:",omitempty"` // ":-", ":+" or ":?"
@@ -143,13 +140,13 @@ type secretSource struct {
 type secretEntry struct{ variable, operator, tested, word string }
 
 // addFile adds the variables of an encrypted file, which override those of earlier files.
-func (s *secretTable) addFile(file EncryptedFile, ciphertexts map[string]string) {
+func (s *secretTable) addFile(file EncryptedFile, ciphertexts map[string]string, digests secretDigests) {
 	if s.sources == nil {
 		s.sources, s.indexes = map[string]secretSource{}, map[secretEntry]int{}
 	}
 	for name, text := range ciphertexts {
-		digest := sha256.Sum256([]byte(text))
-		s.sources[name] = secretSource{file: len(s.files), digest: hex.EncodeToString(digest[:]), size: len(text)}
+		digest := digests.ofVariable(encryptedVariable{name, text})
+		s.sources[name] = secretSource{file: len(s.files), digest: digest, size: len(text)}
 	}
 	s.files = append(s.files, file)
 }

@@ -15,7 +15,7 @@ import (
 func encryptedEnv(t *testing.T, pairs ...string) string {
 	text := strings.Join(regexp.MustCompile(`(?m)^sops_.*\n`).FindAllString(sealedFile(t, "good/dotenv/db.sops.env"), -1), "")
 	for i := 0; i < len(pairs); i += 2 {
-		text += fmt.Sprintf("%s=ENC[AES256_GCM,data:%s,iv:AA==,tag:AA==,type:str]\n", pairs[i], pairs[i+1])
+		text += fmt.Sprintf("%s=ENC[AES256_GCM,data:%s,iv:%[2]s,tag:AA==,type:str]\n", pairs[i], pairs[i+1])
 	}
 	return text
 }

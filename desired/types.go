@@ -34,9 +34,10 @@ type Deployment struct {
 	Project string `json:"-"`
 	// Legacy is the Options.Legacy that the deployment was compiled with.
 	Legacy bool `json:"-"`
-	// IgnoresReaders and KeptDigests are the Options.IgnoreReaders and Options.KeptDigests of the compilation.
-	IgnoresReaders bool        `json:"-"`
-	KeptDigests    KeptDigests `json:"-"`
+	// These three fields repeat Options.IgnoreReaders, Options.HashCiphertexts and Options.KeptDigests.
+	IgnoresReaders    bool        `json:"-"`
+	HashesCiphertexts bool        `json:"-"`
+	KeptDigests       KeptDigests `json:"-"`
 	// SharedTags holds the assignments of ImagesFile if the deployment also reads it as an env file.
 	SharedTags map[string]string `json:"-"`
 	// Replaces names a Compose project or Swarm stack. No replica starts on a node until that project is gone from it.

@@ -86,7 +86,7 @@ func (c *compilation) readEncryptedVariables(named *value, rep *report) {
 	if !ok {
 		return
 	}
-	c.expander.secrets.addFile(file, parsed.Ciphertexts())
+	c.expander.secrets.addFile(file, parsed.Ciphertexts(), c.digests)
 	for _, name := range parsed.Keys() {
 		if strings.HasPrefix(name, composePrefix) {
 			c.fileReport(named.text).addf(0, "", "%s cannot be encrypted, because it selects what is deployed; move it to a plain file", display.Shorten(name, maxQuoted))

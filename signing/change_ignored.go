@@ -79,7 +79,7 @@ func (i Ignored) ForTag() string {
 	case IgnoredDiffers:
 		return "the branch does not have exactly the change that was tagged"
 	case IgnoredReviewed:
-		return "its signer reviewed a change from other content"
+		return "it approves another change than the branch has, so the change needs a new review"
 	case IgnoredOutdated:
 		return "the deployment has changed since the pull request's base, and trust.yaml does not set combine_approvals"
 	case IgnoredOverlap:

@@ -132,6 +132,17 @@ func AwaitedSigners(missing int, eligible []string) string {
 	return cmp.Or(strings.Join(eligible, " or "), "none")
 }
 
+// MissingSigners returns AwaitedSigners for the fields of a Pending. It returns "" if only Pending.Reason can describe
+// them, because there are too few signers, or a signer must sign again.
+func MissingSigners(need int, have, eligible []string) string {
+	missing := need - len(have)
+	signsAgain := slices.ContainsFunc(eligible, func(name string) bool { return slices.Contains(have, name) })
+	if missing < 1 || missing > len(eligible) || signsAgain {
+		return ""
+	}
+	return AwaitedSigners(missing, eligible)
+}
+
 // stuckReason explains why the available signers cannot approve a path.
 func (t *Trust) stuckReason(path string) string {
 	if !defaultsToRoot(path) && t.rule(path) == nil {

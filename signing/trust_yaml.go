@@ -187,6 +187,9 @@ func number(n *yaml.Node, what string) (int, error) {
 
 // flag returns a boolean.
 func flag(n *yaml.Node, what string) (bool, error) {
+	if n.Tag == "!!bool" && n.Value != strings.ToLower(n.Value) {
+		return false, trustError(n.Line, "%s: expected true or false in lower case, got %s", what, kindName(n))
+	}
 	if n.Kind != yaml.ScalarNode || n.Tag != "!!bool" || (n.Value != "true" && n.Value != "false") {
 		return false, trustError(n.Line, "%s: expected true or false, got %s%s", what, kindName(n), quotesHint(n))
 	}

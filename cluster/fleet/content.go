@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"errors"
 	"io/fs"
 	"path"
 	"slices"
@@ -45,7 +46,7 @@ func (c content) compileAccepted() (*desired.Deployment, error) {
 	return nil, err
 }
 
-// Privileges returns the sorted privileges that the files may need. The result is nil if they do not compile.
+// Privileges returns the sorted privileges that the files may need.
 func (c content) Privileges() []string {
 	privileges := c.missingPrivileges(nil)
 	for _, need := range c.RestoreNeeds() {
@@ -98,17 +99,12 @@ func (d Draft) Config() ([]byte, error) {
 	return desired.MergedConfig(d.files, d.Name, d.Path(), d.Environment)
 }
 
-// MissingPrivileges returns the sorted privileges that the draft needs and is not granted. The result is nil if the
-// draft does not compile.
+// MissingPrivileges returns the sorted privileges that the draft needs and is not granted.
 func (d Draft) MissingPrivileges() []string { return d.missingPrivileges(d.Granted) }
 
 // missingPrivileges omits the use of another deployment's data, which that deployment's signers approve.
 func (c content) missingPrivileges(granted []string) (missing []string) {
-	d, err := c.compileAccepted()
-	if err != nil {
-		return nil
-	}
-	for _, need := range d.Needs {
+	for _, need := range c.needs() {
 		allows := func(privileges ...string) bool {
 			one := &desired.Deployment{Name: c.Name, Needs: []desired.Need{need}}
 			return one.Gate(desired.Options{Privileges: privileges}) == nil
@@ -119,6 +115,21 @@ func (c content) missingPrivileges(granted []string) (missing []string) {
 	}
 	slices.Sort(missing)
 	return slices.Compact(missing)
+}
+
+// needs returns the privileges that the files need. For invalid files, it returns those that the compiler has reached.
+func (c content) needs() (needs []desired.Need) {
+	if d, err := c.compileAccepted(); err == nil {
+		return d.Needs
+	}
+	_, err := c.compile(desired.Options{})
+	problems, _ := errors.AsType[desired.Problems](err)
+	for _, p := range problems {
+		if p.Grantable {
+			needs = append(needs, desired.Need{Privilege: p.Privilege})
+		}
+	}
+	return needs
 }
 
 // Approved is the newest approved revision of a deployment.
@@ -141,7 +152,12 @@ type Standalone struct {
 // Standalone compiles the revision under the current and the earlier rules, as far as they accept it. The spec hash of
 // a replica shows which of the results the cluster runs.
 func (r Running) Standalone(kept desired.KeptDigests) (results []Standalone, err error) {
-	for _, options := range []desired.Options{{Legacy: true}, {}, {IgnoreReaders: true, KeptDigests: kept}} {
+	for _, options := range []desired.Options{
+		{Legacy: true},
+		{},
+		{IgnoreReaders: true, HashCiphertexts: true, KeptDigests: kept},
+		{IgnoreReaders: true, KeptDigests: kept},
+	} {
 		var s Standalone
 		options.Ungated = true
 		if s.OnCluster, err = r.compile(options); err != nil {

@@ -69,9 +69,6 @@ func loginDangers(before, after *desired.Deployment) (list []string) {
 		switch {
 		case r.RedirectTo() != "":
 			continue
-		case was == nil && r.Auth == nil:
-			list = append(list, fmt.Sprintf("route %s exposes service %s without a login", r.Key(), r.Service))
-			continue
 		case was == nil:
 			continue
 		case was.Auth != nil && r.Auth == nil:

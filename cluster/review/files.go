@@ -22,7 +22,8 @@ type File struct {
 	Note string `json:"note"`
 	// Diff holds the hunks of a unified diff. It contains only printable characters, tabs and newlines.
 	Diff string `json:"diff"`
-	// ShortDiff is Diff with placeholders for ciphertext. It is set only for an encrypted file.
+	// WideDiff is Diff with placeholders for ciphertext. ShortDiff also replaces the context of settings; see shorten.
+	WideDiff  string `json:"-"`
 	ShortDiff string `json:"-"`
 	// Summary names the changed values and readers of an encrypted file. It is set only if nothing else differs, and
 	// can then replace the diff.
@@ -43,13 +44,19 @@ func diffFile(src signing.Source, change signing.FileChange, trust *signing.Trus
 	if err := errors.Join(errBefore, errAfter); err != nil {
 		return file, fmt.Errorf("read %s: %w", change.Path, err)
 	}
-	file.Diff = hunks(before, after)
-	file.ShortDiff = hideCiphertext(src, change, file.Diff)
+	file.setDiffs(change.Path, before, after)
 	isEmpty := func(v signing.FileVersion, data []byte) bool { return !v.Content.IsZero() && len(data) == 0 }
 	if !isEmpty(change.Old, before) && !isEmpty(change.New, after) {
 		file.Summary = summarizeSecret(change.Path, before, after, trust)
 	}
 	return file, nil
+}
+
+// setDiffs compares two versions of the file with the given path.
+func (f *File) setDiffs(name string, before, after []byte) {
+	f.Diff = hunks(before, after)
+	f.WideDiff = hideCiphertext(name, f.Diff, before, after)
+	f.ShortDiff = hideCiphertext(name, shorten(name, f.Diff, before, after), before, after)
 }
 
 // hunks returns a unified diff without its header.

@@ -37,10 +37,19 @@ func (f *Forecast) PolicyReleases() ([]Release, error) {
 	return f.releases(f.branch, after, signing.TrustUnit)
 }
 
+// Reapprovals returns the units on the branch that need a new approval, or nil if the branch cannot be verified.
+func (f *Forecast) Reapprovals() []signing.Reapproval {
+	if f.prepare() != nil {
+		return nil
+	}
+	all, _ := f.branch.Trust.Reapprovals(f.branch.Source, f.branch.Verdict.Position, f.Options) // Verify has read the same objects
+	return all
+}
+
 // newlyOutdated returns the units that need a reapproval in a prediction, but not on the branch.
 func (f *Forecast) newlyOutdated(p *signing.Prediction) (units []string) {
-	before, _ := f.branch.Trust.Reapprovals(f.branch.Source, f.branch.Verdict.Position, f.Options) // Verify has read the same objects
-	after, _ := p.Trust.Reapprovals(p.Source, p.Verdict.Position, f.Options)
+	before := f.Reapprovals()
+	after, _ := p.Trust.Reapprovals(p.Source, p.Verdict.Position, f.Options) // Verify has read the same objects
 	for _, r := range after {
 		if !slices.ContainsFunc(before, func(old signing.Reapproval) bool { return old.Unit == r.Unit }) {
 			units = append(units, signing.QualifiedName(p.Verdict.Position.Locate(r.Unit)))

@@ -38,6 +38,8 @@ type Review struct {
 	Files   []File `json:"files"`
 	// Preview is set if the new files declare a preview environment. Only the node that polls the repository sets it.
 	Preview bool `json:"preview,omitempty"`
+	// RemovesDeployment is set if the deployment has no files after the change.
+	RemovesDeployment bool `json:"-"`
 	// ForeignReader is set by NameDeployments if another environment can read a new or changed file in env/NAME/.
 	ForeignReader *ForeignReader `json:"-"`
 
@@ -61,6 +63,8 @@ type Change struct {
 	desired.FieldChange
 	// Summarized is set if a sentence of Review.Summary describes the change.
 	Summarized bool `json:"-"`
+	// IsInDiff is set if the diff shows the setting as it takes effect.
+	IsInDiff bool `json:"-"`
 	// Redundant is set for an item of a list of signers, such as root.signers.1, because the whole list is a change
 	// too. Only JSON and YAML output include such an item.
 	Redundant bool `json:"-"`
@@ -123,6 +127,7 @@ func (r *Review) addContent(c *signing.Comparison, trust *signing.Trust) error {
 	case signing.ClusterUnit:
 		return r.addClusterChanges(c)
 	}
+	r.RemovesDeployment = c.To.Tree.IsZero()
 	r.addSecretsSummary(c, trust)
 	r.addDeploymentChanges(withDeployedName(c, trust), trust)
 	return nil
@@ -216,12 +221,10 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison, trust *signing.Trus
 	for _, name := range slices.Sorted(maps.Keys(newFiles.read)) {
 		file := folderOf(c) + "/" + name
 		if _, used := oldFiles.read[name]; !used && !slices.ContainsFunc(c.Files, func(f signing.FileChange) bool { return f.Path == file }) {
-			r.Files = append(r.Files, File{
-				Path:    Printable(file),
-				Note:    "unchanged, but used for the first time",
-				Diff:    hunks(nil, newFiles.read[name]),
-				Summary: summarizeSecret(file, nil, newFiles.read[name], trust),
-			})
+			shown := File{Path: Printable(file), Note: "unchanged, but used for the first time"}
+			shown.Summary = summarizeSecret(file, nil, newFiles.read[name], trust)
+			shown.setDiffs(file, nil, newFiles.read[name])
+			r.Files = append(r.Files, shown)
 		}
 	}
 }
@@ -278,8 +281,7 @@ func (r *Review) Public() *Review {
 	public := *r
 	public.Files, public.Changes = slices.Clone(r.Files), slices.Clone(r.Changes)
 	for i := range public.Files {
-		public.Files[i].Diff, public.Files[i].ShortDiff = "", ""
-		public.Files[i].Summary = ""
+		public.Files[i] = File{Path: r.Files[i].Path, Note: r.Files[i].Note}
 	}
 	for i := range public.Changes {
 		if c := &public.Changes[i]; c.Private {

@@ -3,11 +3,11 @@ package review
 import (
 	"fmt"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/readers"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
@@ -44,21 +44,6 @@ func (r *Review) addSecretsSummary(c *signing.Comparison, trust *signing.Trust) 
 		}
 	}
 	r.Summary = slices.Concat(r.Summary, accessSentences(gained, "can now read"), accessSentences(lost, "can no longer read"), values)
-}
-
-// changesOnlyReaders reports whether the encrypted files of a deployment differ, but no service changes.
-func changesOnlyReaders(src signing.Source, name string, from, to signing.Unit) bool {
-	if from.Tree.IsZero() {
-		return false
-	}
-	options := desired.Options{Ungated: true, Strict: true, IgnoreReaders: true}
-	after, err := claimcheck.Compile(signing.NewTreeFS(src, to.Tree), name, to, options)
-	if err != nil || len(after.EncryptedFiles()) == 0 {
-		return false
-	}
-	before, err := claimcheck.Compile(signing.NewTreeFS(src, from.Tree), name, from, options)
-	return err == nil && !slices.Equal(before.EncryptedFiles(), after.EncryptedFiles()) &&
-		len(desired.Diff(before, after)) == 0
 }
 
 // parseEncrypted returns nil unless the version exists and is a SOPS file.
@@ -154,20 +139,21 @@ var (
 	dataKeyLine    = regexp.MustCompile(`^([A-Za-z0-9+/=]{1,64}|-----(BEGIN|END) AGE ENCRYPTED FILE-----)$`)
 )
 
-// hideCiphertext shortens the diff of a SOPS file, or returns "" for any other file. Every changed line keeps its
-// marker and its plaintext. The lines of one data key become one line.
-func hideCiphertext(src signing.Source, change signing.FileChange, diff string) string {
+// hideCiphertext replaces the ciphertext in the diff of a SOPS file or of the cluster's settings. Every changed line keeps
+// its marker and its plaintext. The lines of one age file become one line.
+func hideCiphertext(name, diff string, versions ...[]byte) string {
+	_, isSOPS := sops.FormatOf(name)
+	if !isSOPS && name != desired.ClusterFile && path.Dir(name) != "clusters" {
+		return diff
+	}
+	label := "(encrypted)"
+	if isSOPS {
+		label = "(data key)"
+	}
 	keyLines := map[string]bool{}
-	for _, version := range []signing.FileVersion{change.Old, change.New} {
-		if version.Content.IsZero() {
-			continue
-		}
-		file := parseEncrypted(src, change.Path, version)
-		if file == nil {
-			return ""
-		}
-		for _, key := range file.WrappedKeys() {
-			for line := range strings.SplitSeq(key.Armored, "\n") {
+	for _, data := range versions {
+		for _, armored := range ageFiles(name, data) {
+			for line := range strings.SplitSeq(armored, "\n") {
 				keyLines[line] = dataKeyLine.MatchString(line)
 			}
 		}
@@ -176,12 +162,26 @@ func hideCiphertext(src signing.Source, change signing.FileChange, diff string) 
 	var previous string
 	for line := range strings.Lines(diff) {
 		if text := strings.TrimSpace(line[1:]); keyLines[text] {
-			if line = line[:1] + strings.Replace(line[1:], text, "(data key)", 1); line == previous {
+			if line = line[:1] + strings.Replace(line[1:], text, label, 1); line == previous {
 				continue
 			}
 		}
 		previous = line
-		out.WriteString(inlineDataKey.ReplaceAllString(encryptedValue.ReplaceAllString(line, "(encrypted)"), "(data key)"))
+		out.WriteString(inlineDataKey.ReplaceAllString(encryptedValue.ReplaceAllString(line, "(encrypted)"), label))
 	}
 	return out.String()
+}
+
+// ageFiles returns the armored data keys of a SOPS file, or the encrypted values of the cluster's settings.
+func ageFiles(name string, data []byte) (armored []string) {
+	if _, isSOPS := sops.FormatOf(name); !isSOPS {
+		for _, value := range desired.EncryptedValues(data) {
+			armored = append(armored, value.Armored)
+		}
+	} else if file, err := sops.Parse(name, data); err == nil {
+		for _, key := range file.WrappedKeys() {
+			armored = append(armored, key.Armored)
+		}
+	}
+	return armored
 }

@@ -94,18 +94,22 @@ var policyDangers = map[string]string{
 // addSettings adds the values that differ between two versions of a YAML file, and returns the new version.
 func (r *Review) addSettings(src signing.Source, file signing.FileChange) (data []byte, err error) {
 	var settings [2]map[string]setting
+	hasAnchors := false
 	for i, version := range []signing.FileVersion{file.Old, file.New} {
 		if data, err = readFile(src, version); err != nil {
 			return nil, fmt.Errorf("read %s: %w", file.Path, err)
 		}
 		settings[i] = flatten(data)
+		hasAnchors = hasAnchors || slices.Contains(data, '&')
 	}
 	all := maps.Clone(settings[0])
 	maps.Copy(all, settings[1])
 	for _, field := range slices.Sorted(maps.Keys(all)) {
 		if before, after := settings[0][field].value, settings[1][field].value; before != after {
 			change := desired.FieldChange{Field: field, Old: hideEncrypted(before), New: hideEncrypted(after), Private: true}
-			r.Changes = append(r.Changes, Change{FieldChange: change, Redundant: all[field].isListedSigner})
+			r.Changes = append(r.Changes, Change{
+				FieldChange: change, IsInDiff: !hasAnchors, Redundant: all[field].isListedSigner,
+			})
 		}
 	}
 	return data, nil

@@ -248,6 +248,7 @@ type Requests struct {
 	Errors int64 `json:"errors"` // 5xx responses, failed connections and timeouts
 	// Unanswered is the number of requests that got no response in time; see traffic.UnansweredTimeout.
 	Unanswered int64 `json:"unanswered,omitempty"`
+	Other      int64 `json:"other,omitempty"` // 3xx and 4xx responses
 }
 
 // String formats the totals for display.
@@ -256,8 +257,11 @@ func (r *Requests) String() string {
 	if r.Unanswered > 0 {
 		text += fmt.Sprintf("%d without a response, ", r.Unanswered)
 	}
+	if r.Other > 0 {
+		text += fmt.Sprintf("%d with status 3xx or 4xx, ", r.Other)
+	}
 	if r.Errors == 0 {
-		return text + "no errors"
+		return text + "no server errors"
 	}
 	percent := traffic.Counts{Requests: r.Total, Errors: r.Errors}.Percent()
 	return fmt.Sprintf("%s%d %s (%s)", text, r.Errors, cluster.OneOrMany(int(r.Errors), "error", "errors"), percent)

@@ -138,8 +138,8 @@ type PendingLine struct {
 
 // Lines returns each commit and reason of the group once.
 func (g PendingGroup) Lines() (lines []PendingLine) {
-	for _, same := range groupBy(g.Changes, func(p Pending) [2]string { return [2]string{p.Revision, p.Reason} }) {
-		line := PendingLine{Revision: same[0].Revision, Reason: same[0].Reason}
+	for _, same := range groupBy(g.Changes, func(p Pending) [2]string { return [2]string{p.Revision, p.Summary()} }) {
+		line := PendingLine{Revision: same[0].Revision, Reason: same[0].Summary()}
 		for _, p := range same {
 			line.Deployments = append(line.Deployments, p.Deployment)
 		}

@@ -67,6 +67,9 @@ func (v *View) HasDefaultBackups() bool { return v.Rules >= signing.RulesRelease
 // RefusesRisks returns desired.Terms.RefusesRisks for a claim with the given rules.
 func RefusesRisks(rules signing.Rules) bool { return rules >= signing.RulesRelease9 }
 
+// HashesCiphertexts returns desired.Options.HashCiphertexts for a revision with the given rules.
+func HashesCiphertexts(rules signing.Rules) bool { return rules < signing.RulesRelease9 }
+
 // CountsHostPaths reports whether a rollback of revision a protects a host path like a volume. For an earlier
 // revision, see ChangesImageOnHostPath.
 func (a *Accepted) CountsHostPaths() bool { return a.Rules >= signing.RulesRelease9 }

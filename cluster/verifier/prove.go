@@ -60,7 +60,7 @@ type prover struct {
 	objects                       *cluster.Evidence
 	deployment, service, specHash string
 	revision                      signing.Hash
-	kept                          desired.KeptDigests // the same for all revisions that ignore readers
+	kept                          desired.KeptDigests // the newest list, which includes the earlier lists
 }
 
 // fromPins looks among the revisions that may run.

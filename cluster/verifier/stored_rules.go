@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -22,7 +23,7 @@ func requiresRecoveryKeys(rules signing.Rules) bool { return rules >= signing.Ru
 
 // specHashRules returns one version of the rules for each way to compute spec hashes, newest first.
 func specHashRules() []signing.Rules {
-	return []signing.Rules{signing.RulesRelease8, signing.RulesChanges, signing.RulesWholeFile}
+	return []signing.Rules{signing.RulesRelease9, signing.RulesRelease8, signing.RulesChanges, signing.RulesWholeFile}
 }
 
 // under returns the key of the same content when it is accepted under the given rules.
@@ -34,6 +35,7 @@ func (k contentKey) under(rules signing.Rules) contentKey {
 // keeping returns the key of a revision that may run under the given rules, with the spec hashes of its replicas.
 func (k contentKey) keeping(rules signing.Rules, kept desired.KeptDigests) contentKey {
 	k.ignoresReaders = rules >= signing.RulesRelease8
+	k.hashesCiphertexts = verified.HashesCiphertexts(rules)
 	k.kept = kept
 	return k.under(rules)
 }
@@ -44,14 +46,14 @@ func (u UnitRecord) nextKeptDigests(name string, rules signing.Rules, cache comp
 	if u.Active == nil || rules < signing.RulesRelease8 {
 		return ""
 	}
-	if u.Active.Rules >= signing.RulesRelease8 {
+	if u.Active.Rules >= min(rules, signing.RulesRelease9) {
 		return u.Active.KeptDigests
 	}
 	var recent []*desired.Deployment
 	for _, pin := range u.retain(nil).pins() {
 		recent = append(recent, cache.deployment(name, pin))
 	}
-	return desired.KeptDigestsAfter(recent...)
+	return desired.Options{HashCiphertexts: verified.HashesCiphertexts(rules)}.KeptDigestsAfter(recent...)
 }
 
 // raiseRules makes the record apply at least the given rules. Floors from before signing.RulesRelease5

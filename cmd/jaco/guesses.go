@@ -35,6 +35,9 @@ var guesses = map[string]string{
 
 // explainGuess returns an error with the right way if the first argument is a command of another tool.
 func explainGuess(root *cobra.Command, args []string) error {
+	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) { // cobra adds that command later
+		return nil
+	}
 	root.InitDefaultHelpCmd()
 	found, rest, _ := root.Find(args) // Execute reports any other error
 	for i, word := range rest {

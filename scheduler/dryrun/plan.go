@@ -1,6 +1,8 @@
 package dryrun
 
 import (
+	"strings"
+
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -60,6 +62,16 @@ type Refusal struct {
 	Field       string `json:"field"`
 	Reason      string `json:"reason"` // the refusal reason of a commit, "invalid", "no-signers" or "wrong-recipient"
 	Message     string `json:"message"`
+	// Patchable is set if "jaco status plan --patch" can write the fix.
+	Patchable bool `json:"patchable,omitempty"`
+}
+
+// String formats the refusal as "FILE:LINE: FIELD: MESSAGE", and omits the parts that are empty.
+func (r Refusal) String() string {
+	if strings.HasPrefix(r.Message, r.File) {
+		return r.Message // the error concerns no file, or the message already starts with the file name
+	}
+	return desired.Problem{File: r.File, Line: r.Line, Field: r.Field, Message: r.Message}.String()
 }
 
 // reasonInvalid is the reason for content that does not compile or that the trust policy forbids.
@@ -125,6 +137,8 @@ type ServiceChange struct {
 	Values []desired.FieldChange `json:"values,omitempty"`
 	// StopFirst is set if replicas are replaced, and each stops before its replacement starts.
 	StopFirst bool `json:"stop_first,omitempty"`
+	// InBatches is set if some replicas keep serving while others are replaced.
+	InBatches bool `json:"in_batches,omitempty"`
 }
 
 // Withheld replaces an old value that is free text, such as a variable. A node does not reveal such values,

@@ -15,6 +15,16 @@ func stopsFirst(c desired.Change, after *desired.Deployment) bool {
 	return runs && (s.StopsFirst() || s.IsExclusive())
 }
 
+// updatesInBatches reports whether a change replaces only some of a service's replicas at a time.
+func updatesInBatches(c desired.Change, before, after *desired.Deployment) bool {
+	if c.Kind != desired.Replaced {
+		return false
+	}
+	s := after.Service(c.Service)
+	batch := s.Update.Parallelism
+	return batch > 0 && min(before.Service(c.Service).Replicas, s.Replicas) > batch
+}
+
 // updateOrder finds the stop-first updates in a simulation. They include those that only the cluster can know of,
 // because an image declares a volume, or a node lacks the room for both replicas.
 type updateOrder struct {

@@ -409,7 +409,7 @@ func TestExportAfterANewReader(t *testing.T) {
 		f.commit(files)
 		options := desired.Options{Ungated: true, IgnoreReaders: true}
 		if isUpgraded {
-			options.KeptDigests = desired.KeptDigestsAfter(f.compiled)
+			options.KeptDigests = options.KeptDigestsAfter(f.compiled)
 		}
 		d := f.deploy(map[string]string{"a.sops.env": secret + "sops_age__list_9__map_enc=key\nsops_age__list_9__map_recipient=age1new\n"})
 		folder := os.DirFS(filepath.Join(f.clone, "deployments/shop"))

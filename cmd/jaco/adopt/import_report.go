@@ -11,7 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
-	"github.com/jaco-sh/jaco/cmd/jaco/plan"
 	"github.com/jaco-sh/jaco/cmd/jaco/stackimport"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/scheduler/dryrun"
@@ -122,7 +121,7 @@ func (r *importReport) printPlanProblems(out io.Writer) {
 	warnings.print(out, len(warnings.items))
 	var refusals []string
 	for _, refusal := range r.plan.Refused {
-		refusals = append(refusals, cli.EnvironmentPrefix(refusal.Environment)+plan.RefusalLine(refusal))
+		refusals = append(refusals, cli.EnvironmentPrefix(refusal.Environment)+refusal.String())
 	}
 	printList(out, "Refused:", refusals)
 }

@@ -2,9 +2,9 @@ package approve
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/review"
@@ -51,32 +51,37 @@ func signCommit(ctx context.Context, b *branchForecaster, c localgit.Commit) (id
 	return id, by.Key, nil
 }
 
-// pushCommit signs a commit with the user's key, and pushes it to a branch of origin.
+// runHooks runs the clone's commit hooks, which may edit the commit's message.
+func runHooks(ctx context.Context, repo *cli.Clone, commit *localgit.Commit) (err error) {
+	if commit.Message, err = commit.RunHooks(ctx, repo.Dir, repo.Messages()); err != nil {
+		return fmt.Errorf("nothing was signed, because %w", err)
+	}
+	return nil
+}
+
+// pushCommit signs a commit with the user's key, and pushes it to a branch.
 func pushCommit(ctx context.Context, repo *cli.Clone, branch string, commit localgit.Commit) (signing.Hash, error) {
+	if err := runHooks(ctx, repo, &commit); err != nil {
+		return signing.Hash{}, err
+	}
 	id, err := commit.Sign(ctx, repo.Dir)
 	if err != nil {
 		return id, cli.WithHint(err, signingHint)
 	}
-	if err := pushToBranch(ctx, repo, id, branch); err != nil {
-		return id, cli.WithHint(err, fmt.Sprintf("If the branch has moved, repeat the command. If it is protected, open a pull request instead.\n"+
-			"To push a branch for that, run: git push origin %s:refs/heads/jaco-%s", id, id.Short()))
+	switch err := pushToBranch(ctx, repo, id, branch, nil); {
+	case errors.Is(err, localgit.ErrRejected):
+		return id, cli.WithHint(err, fmt.Sprintf("To open a pull request instead, run: git push %s %s:refs/heads/jaco-%s",
+			repo.Remote(ctx), id, id.Short()))
+	case err != nil:
+		return id, cli.WithHint(err, "Run the command again.")
 	}
 	return id, nil
 }
 
-// pushToBranch pushes a commit to a branch of origin. The error includes the git host's message.
-func pushToBranch(ctx context.Context, repo *cli.Clone, commit signing.Hash, branch string) error {
+// pushToBranch pushes a commit to a branch, together with signed tags. See localgit.Push for the errors.
+func pushToBranch(ctx context.Context, repo *cli.Clone, commit signing.Hash, branch string, tags []reviewTag) error {
 	if err := checkNoPlaintext(ctx, repo, commit, false); err != nil {
 		return err
 	}
-	_, err := repo.Output(ctx, "push", "--quiet", "--no-follow-tags", "origin", commit.String()+":refs/heads/"+branch)
-	return err
-}
-
-// printRefusal prints the git host's reason for refusing a push.
-func printRefusal(out io.Writer, branch string, refusal error) {
-	fmt.Fprintf(out, "The git host refuses a push to %s:\n", branch)
-	for line := range strings.Lines(refusal.Error()) {
-		fmt.Fprintln(out, "  "+review.Printable(strings.TrimSpace(line)))
-	}
+	return repo.Push(ctx, append([]localgit.Ref{{Name: "refs/heads/" + branch, ID: commit}}, refsOf(tags)...)...)
 }

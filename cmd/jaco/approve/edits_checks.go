@@ -52,7 +52,7 @@ func (e *editsReview) checkReaders(ctx context.Context, d *editsDraft) error {
 			"Run the command where `jaco status` works.")
 	}
 	return cli.WithClient(e.session.global, func(client *rpc.Client) error {
-		cluster, err := secretfile.OpenCluster(ctx, client, e.workspace.repo)
+		cluster, err := secretfile.ClusterAt(ctx, client, e.workspace.repo, e.node)
 		if err != nil {
 			return err
 		}
@@ -140,36 +140,4 @@ func unknownReadersError(file string, keys []string, inForce, written *signing.T
 	return cli.WithHint(errors.New(review.Printable(problem)),
 		"If a change of trust.yaml waits, `jaco audit review trust` shows it. If a key belongs to another cluster, select\n"+
 			"that cluster with --context. To share the file anyway, commit and push it with git.")
-}
-
-// checkPrivileges returns an error if an edited deployment needs a privilege that trust.yaml does not grant. The
-// forecast finds that only with the last approval.
-func checkPrivileges(d *editsDraft, node *rpc.Position) error {
-	tree, invalid := fleet.OpenCommit(d.branch.repo, d.id)
-	if invalid != nil {
-		return nil //nolint:nilerr // an invalid trust.yaml on the branch must not block other edits
-	}
-	drafts, _ := tree.AllDrafts() // the review reports invalid files
-	if node != nil && drafts != nil {
-		// AllDrafts treats each environment as a cluster's first, which gets the grants that name no environment.
-		onNode, _ := tree.Drafts(node.Environments)
-		for _, draft := range onNode {
-			drafts[draft.String()] = draft
-		}
-	}
-	for _, tag := range d.group.tags {
-		draft, found := drafts[tag.scope]
-		if !found {
-			continue
-		}
-		if missing := draft.MissingPrivileges(); len(missing) > 0 {
-			problem := fmt.Sprintf("%s was not pushed, because it needs privileges that trust.yaml does not grant: %s",
-				tag.scope, strings.Join(missing, ", "))
-			return cli.WithHint(
-				errors.New(review.Printable(problem)),
-				"To grant them, run: jaco status plan --patch | git apply",
-			)
-		}
-	}
-	return nil
 }

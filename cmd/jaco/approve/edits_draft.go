@@ -1,10 +1,10 @@
 package approve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -69,11 +69,8 @@ func (e *editsReview) draft(ctx context.Context, edits cloneEdits) (d *editsDraf
 			section.commits = ""
 		}
 	}
-	d.group.question = "Sign and push this change of %s?"
-	if len(d.group.tags) == 0 {
-		d.group.question = "Sign and push this change?"
-	}
-	return d, err
+	d.group.question = "Sign and push this change?"
+	return d, cmp.Or(err, d.addOtherFiles())
 }
 
 // draftPolicy returns the review of the edits of the trust policy, with the next version.
@@ -141,19 +138,23 @@ func (e *editsReview) draftOthers(ctx context.Context, edits cloneEdits) (*edits
 	if err := e.checkReaders(ctx, d); err != nil {
 		return nil, err
 	}
-	if err := checkPrivileges(d, e.node); err != nil {
+	if err := e.tagNewEnvironments(d); err != nil {
 		return nil, err
 	}
-	if err := e.checkRisks(d); err != nil {
-		return nil, err
-	}
-	return d, e.showWholeNewEnvironments(d)
+	groups := []reviewGroup{d.group}
+	planner{global: e.session.global, branch: d.branch, isOffline: e.hasOtherEnvironments()}.addPlans(ctx, groups)
+	d.group = groups[0]
+	return d, nil
 }
 
-// showWholeNewEnvironments replaces the review of each environment that a draft adds to an existing folder with a
-// review of all its files. The commit's signature cannot approve such an environment, because it also runs shared files
-// that the commit does not change. The author therefore signs a tag too.
-func (e *editsReview) showWholeNewEnvironments(d *editsDraft) error {
+// hasOtherEnvironments reports whether e.node is a prediction with environments that the cluster does not have yet.
+func (e *editsReview) hasOtherEnvironments() bool {
+	return e.node != nil && !slices.Equal(e.node.Environments, e.status.Cluster.Environments)
+}
+
+// tagNewEnvironments marks each environment that a draft adds to a folder. The commit's signature cannot approve such an
+// environment, because it also runs shared files that the commit does not change. The author therefore signs a tag too.
+func (e *editsReview) tagNewEnvironments(d *editsDraft) error {
 	for i := range d.group.tags {
 		tag := &d.group.tags[i]
 		folder, environment := signing.SplitQualifiedName(tag.scope)
@@ -161,7 +162,7 @@ func (e *editsReview) showWholeNewEnvironments(d *editsDraft) error {
 		if environment == "" || !isCovered || !e.node.Units[unit].Tree.IsZero() {
 			continue
 		}
-		if e.session.unattended && e.hasWaitingChange(folder) { // a script would approve another person's change
+		if tag.isWithheld = e.session.yes && e.hasWaitingChange(folder); tag.isWithheld {
 			continue
 		}
 		request := signing.CompareRequest{Unit: unit, Environments: e.node.Environments, Head: d.id}
@@ -190,9 +191,8 @@ func (e *editsReview) hasWaitingChange(folder string) bool {
 	})
 }
 
-// render prints the review, and the diff of each edited file that the review lacks.
-func (d *editsDraft) render(out io.Writer) error {
-	renderReview(out, d.group.sections...)
+// addOtherFiles adds a section with the diff of each edited file that belongs to no change.
+func (d *editsDraft) addOtherFiles() error {
 	shown := map[string]bool{}
 	for _, section := range d.group.sections {
 		for _, f := range section.Files {
@@ -216,28 +216,9 @@ func (d *editsDraft) render(out io.Writer) error {
 		others.Files = append(others.Files, f)
 	}
 	if len(others.Files) > 0 {
-		renderReview(out, reviewSection{Review: others, kind: "Change of"})
+		d.group.sections = append(d.group.sections, reviewSection{Review: others, kind: "Change of"})
 	}
 	return nil
-}
-
-// predict returns the outcome of one change with the signature of the commit, and with its tag if that is needed.
-func (d *editsDraft) predict(tag reviewTag, key string) tagOutcome {
-	if !tag.isNeeded {
-		return predictTag(d.branch, tag, "")
-	}
-	predicted := predictTag(d.branch, tag, key)
-	for i, o := range predicted.outcomes {
-		if o.State == review.Waits { // the verifier's reason is about the commit's signature
-			predicted.outcomes[i].Reason = fmt.Sprintf(
-				"%d of %d approvals; waiting for %s",
-				len(o.Have),
-				o.Need,
-				awaitedSigner(o),
-			)
-		}
-	}
-	return predicted
 }
 
 // plannedCommit rewords the placeholder that a forecast has for the id of a planned commit.
@@ -250,31 +231,41 @@ var plannedCommit = strings.NewReplacer(
 	"your commit",
 )
 
-// showOutcomes predicts and prints the result of the commit, if the key with the given fingerprint signs it. The key is
-// "" if it is unknown. It returns an error if the cluster would refuse the commit.
-func (d *editsDraft) showOutcomes(out io.Writer, key string) error {
-	isRefused := slices.ContainsFunc(d.group.sections, func(s reviewSection) bool { return s.Invalid != "" })
-	if key != "" && len(d.group.tags) > 0 {
+// predict sets the outcomes of the commit and of its needed tags, if the key with the given fingerprint signs them. The
+// key is "" if it is unknown. It returns an error if the cluster would refuse the commit.
+func (d *editsDraft) predict(key string) error {
+	const clause = "nothing was pushed"
+	if err := d.group.refusal(clause); err != nil {
+		return err
+	}
+	var problems []string
+	for _, section := range d.group.sections {
+		problems = append(problems, problemLines(section)...)
+	}
+	if len(problems) == 0 && key != "" {
 		d.branch.pullRequest.CommitKey = key
 		clear(d.branch.forecasts)
-		var all []review.Outcome
 		for i := range d.group.tags {
-			tag := &d.group.tags[i]
-			tag.outcome = d.predict(*tag, key)
-			renderReleases(out, *tag)
-			all = append(all, tag.outcome.outcomes...)
+			problems = append(problems, d.predictChange(&d.group.tags[i], key)...)
 		}
-		for i := range all {
-			all[i].Reason = plannedCommit.Replace(all[i].Reason)
-			isRefused = isRefused || all[i].State == review.Refused
-		}
-		fmt.Fprintln(out, "With your signature:")
-		RenderOutcomes(out, all, "")
-		fmt.Fprintln(out)
 	}
-	if isRefused {
-		return cli.WithHint(errors.New("nothing was pushed, because the cluster would refuse the change"),
-			"`jaco status plan` lists all problems.")
+	if len(problems) > 0 {
+		return refusalError(clause, problems)
 	}
 	return nil
+}
+
+// predictChange sets the outcome of one change, and returns the reasons why a cluster would refuse it.
+func (d *editsDraft) predictChange(tag *reviewTag, key string) (problems []string) {
+	if !tag.isNeeded {
+		key = ""
+	}
+	tag.outcome = predictTag(d.branch, *tag, key)
+	for i := range tag.outcome.outcomes {
+		o := &tag.outcome.outcomes[i]
+		if o.Reason = plannedCommit.Replace(o.Reason); o.State == review.Refused {
+			problems = append(problems, o.Reason)
+		}
+	}
+	return problems
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path"
 	"slices"
 
@@ -19,45 +18,40 @@ import (
 
 // editsPusher signs and pushes a draft that the user has confirmed, and then updates the clone.
 type editsPusher struct {
+	session   *reviewSession
 	workspace *workspace
 	node      *rpc.Position // nil if no node is reachable
 	draft     *editsDraft
-	key       string // the key whose outcome was shown, or ""
-	out       io.Writer
+	key       string      // the key whose outcome was shown, or ""
+	renewals  []reviewTag // confirmed tags that go to the deployed branch with the commit
 }
 
-// push reports whether the commit has reached the deployed branch. Otherwise it is on a branch for a pull request.
-func (p *editsPusher) push(ctx context.Context) (isOnBranch bool, err error) {
+// push returns the commit if it has reached the deployed branch. It returns zero if the commit is on a branch for a pull
+// request.
+func (p *editsPusher) push(ctx context.Context) (signing.Hash, error) {
 	w := p.workspace
 	commit := p.draft.commit
 	for attempt := 1; ; attempt++ {
 		id, err := p.sign(ctx, commit)
 		if err != nil {
-			return false, err
+			return signing.Hash{}, err
 		}
 		if branch := w.featureBranch(ctx); branch != "" {
-			if err := pushToBranch(ctx, w.repo, id, branch); err != nil {
-				return false, err
-			}
-			p.updateClone(ctx, id)
-			return false, p.propose(ctx, id, branch)
+			return signing.Hash{}, p.propose(ctx, id, branch, id)
 		}
-		refusal := pushToBranch(ctx, w.repo, id, w.branch.Name)
-		if err := w.fetch(ctx, p.node); refusal != nil && err != nil {
-			return false, errors.Join(refusal, err)
-		}
+		refusal := p.pushToDeployed(ctx, id)
 		switch {
-		case refusal == nil || w.repo.Contains(ctx, w.branch.Commit, id): // a push can succeed although git fails
-			fmt.Fprintf(p.out, "Pushed %s to %s\n", id.Short(), w.branch.Name)
-			p.updateClone(ctx, id)
-			return true, p.approveNewEnvironments(ctx, id)
+		case refusal == nil:
+			return id, nil
+		case errors.Is(refusal, localgit.ErrRejected):
+			return signing.Hash{}, p.pushOwnBranch(ctx, commit, id)
 		case w.branch.Commit == commit.Parent:
-			return false, p.pushOwnBranch(ctx, commit, id, refusal)
+			return signing.Hash{}, cli.WithHint(refusal, "Your edits are still in the clone. Run the command again.")
 		case attempt == maxPushAttempts:
-			return false, cli.WithHint(refusal, "Other pushes keep moving the branch. Run the command again.")
+			return signing.Hash{}, cli.WithHint(refusal, "Other pushes keep moving the branch. Run the command again.")
 		}
 		if err := p.checkOnlyImagesChanged(ctx); err != nil {
-			return false, err
+			return signing.Hash{}, err
 		}
 		commit.Parent = w.branch.Commit
 	}
@@ -70,26 +64,50 @@ func (p *editsPusher) sign(ctx context.Context, commit localgit.Commit) (signing
 		return id, err
 	}
 	p.key = key
-	return id, p.draft.showOutcomes(p.out, key)
+	if err := p.draft.predict(key); err != nil {
+		return id, err
+	}
+	p.session.showOutcomes(p.draft.group.tags, "With your signature")
+	return id, nil
 }
 
-// approveNewEnvironments pushes the tags that a commit on the deployed branch needs besides its signature.
-func (p *editsPusher) approveNewEnvironments(ctx context.Context, id signing.Hash) error {
-	var tags []reviewTag
-	for _, tag := range p.draft.group.tags {
-		if tag.isNeeded && !tag.outcome.cannotCount() {
-			tag.commit = id
-			tag.name = approvalTagName(tag.scope, id, "")
-			tags = append(tags, tag)
-		}
+// pushToDeployed pushes a commit to the deployed branch, with the tags that it needs besides its signature. Unless the
+// host has rejected the push, the workspace has the new head of the branch afterwards.
+func (p *editsPusher) pushToDeployed(ctx context.Context, id signing.Hash) error {
+	w := p.workspace
+	isUseless := func(tag reviewTag) bool { return !tag.isNeeded || tag.outcome.cannotCount() }
+	tags := slices.Concat(slices.DeleteFunc(slices.Clone(p.draft.group.tags), isUseless), p.renewals)
+	lists := listTags(retarget(tags, id))
+	if err := signTags(ctx, w.repo, lists); err != nil {
+		return err
 	}
-	if len(tags) == 0 {
-		return nil
+	refusal := pushToBranch(ctx, w.repo, id, w.branch.Name, lists)
+	if errors.Is(refusal, localgit.ErrRejected) {
+		return refusal
 	}
-	if err := signGroup(ctx, p.draft.branch, tags, p.key, p.out); err != nil {
-		return cli.WithHint(err, "The commit is pushed. To approve its new environments, run: "+reviewCommand)
+	if refusal != nil {
+		w.repo.FetchAgain(ctx)
 	}
+	if err := w.fetch(ctx, p.node); err != nil {
+		return errors.Join(refusal, err)
+	}
+	if refusal != nil && !w.repo.Contains(ctx, w.branch.Commit, id) { // a push can succeed although git fails
+		return refusal
+	}
+	fmt.Fprintf(p.session.out, "Pushed %s to %s\n", id.Short(), w.branch.Name)
+	p.session.printPushed(lists)
+	p.updateClone(ctx, id)
 	return nil
+}
+
+// retarget returns copies of approval tags that point to another commit with the same content.
+func retarget(tags []reviewTag, commit signing.Hash) []reviewTag {
+	tags = slices.Clone(tags)
+	for i := range tags {
+		tags[i].commit = commit
+		tags[i].name = approvalTagName(tags[i].scope, commit, tags[i].infix)
+	}
+	return tags
 }
 
 // checkOnlyImagesChanged returns an error unless the commits since the review only set image tags in unedited files.
@@ -114,59 +132,54 @@ func (p *editsPusher) checkOnlyImagesChanged(ctx context.Context) error {
 	return nil
 }
 
-// pushOwnBranch pushes the commit to a new branch, after the git host has refused the deployed branch. The edits
-// leave the working tree, so that the next change does not include them.
-func (p *editsPusher) pushOwnBranch(ctx context.Context, commit localgit.Commit, id signing.Hash, refusal error) error {
-	w := p.workspace
+// pushOwnBranch pushes the commit to a new branch, after the git host has rejected the deployed branch. The edits leave
+// the working tree, so that the next change does not include them.
+func (p *editsPusher) pushOwnBranch(ctx context.Context, commit localgit.Commit, id signing.Hash) error {
 	branch := "jaco/" + id.Short()
-	if pushToBranch(ctx, w.repo, id, branch) != nil {
-		return refusal
-	}
-	printRefusal(p.out, w.branch.Name, refusal)
-	if err := p.propose(ctx, id, branch); err != nil {
+	if err := p.propose(ctx, id, branch, commit.Parent); err != nil {
 		return err
 	}
-	if _, err := w.repo.Output(ctx, "branch", "--force", "--no-track", branch, id.String()); err != nil {
-		return err
-	}
-	p.updateClone(ctx, commit.Parent)
-	return nil
+	_, err := p.workspace.repo.Output(ctx, "branch", "--force", "--no-track", branch, id.String())
+	return err
 }
 
-// propose adds the author's approval to a pushed branch, and prints the next step. A tag keeps the approval through a
-// squash merge.
-func (p *editsPusher) propose(ctx context.Context, id signing.Hash, branch string) error {
+// propose pushes a commit to a branch for a pull request, moves the clone to the commit checkout, and prints the next step.
+// It adds the author's tags, which keep the approval through a squash merge.
+func (p *editsPusher) propose(ctx context.Context, id signing.Hash, branch string, checkout signing.Hash) error {
+	s := p.session
 	w := p.workspace
-	fmt.Fprintf(p.out, "Pushed %s to the branch %s\n", id.Short(), review.Printable(branch))
 	forecaster, err := newPullRequestForecaster(ctx, w.repo, w.branch, id, p.node)
 	if err != nil {
 		return err
 	}
 	var tags []reviewTag
 	needsLaterReview := false
-	for _, tag := range p.draft.group.tags {
-		tag.commit = id
-		tag.name = approvalTagName(tag.scope, id, "")
+	for _, tag := range retarget(p.draft.group.tags, id) {
 		without := predictTag(forecaster, tag, "").outcomes[0]
 		switch tag.outcome = predictTag(forecaster, tag, p.key); {
-		case !tag.outcome.cannotCount():
+		case !tag.outcome.cannotCount() && !tag.isWithheld:
 			tags = append(tags, tag)
 		case without.State == review.Waits && len(without.Have) == 0:
 			needsLaterReview = true
 		}
 	}
-	if len(tags) > 0 {
-		if err := signGroup(ctx, forecaster, tags, p.key, p.out); err != nil {
-			return err
-		}
+	lists, err := s.signGroup(ctx, forecaster, tags, p.key)
+	if err != nil {
+		return err
 	}
-	fmt.Fprintf(p.out, "Open a pull request that merges it into %s.\n", w.branch.Name)
+	if err := pushToBranch(ctx, w.repo, id, branch, lists); err != nil {
+		return cli.WithHint(err, "Your edits are still in the clone. To choose a branch's name, first run: git switch -c NAME")
+	}
+	fmt.Fprintf(s.out, "Pushed %s to the branch %s\n", id.Short(), review.Printable(branch))
+	s.printPushed(lists)
+	p.updateClone(ctx, checkout)
+	fmt.Fprintf(s.out, "Open a pull request that merges it into %s.\n", w.branch.Name)
 	if waiting := waitingOutcomes(slices.Concat(tags, p.draft.group.tags)); len(waiting) > 0 && !needsLaterReview {
-		fmt.Fprintf(p.out, "To approve it, %s runs: jaco audit review --head %s --sign\n",
-			awaitedSigner(waiting[0]), review.Printable(status.ShellName("origin/"+branch)))
+		fmt.Fprintf(s.out, "To approve it, %s runs: jaco audit review --head %s --sign\n",
+			awaitedSigner(waiting[0]), review.Printable(status.ShellName(w.repo.Remote(ctx)+"/"+branch)))
 	}
 	if needsLaterReview {
-		fmt.Fprintln(p.out, "After the merge, each approver runs:", reviewCommand)
+		fmt.Fprintln(s.out, "After the merge, each approver runs:", reviewCommand)
 	}
 	return nil
 }
@@ -176,7 +189,7 @@ func (p *editsPusher) updateClone(ctx context.Context, to signing.Hash) {
 	// An interrupt must not leave the index between two commits.
 	if err := localgit.Checkout(context.WithoutCancel(ctx), p.workspace.repo.Dir, p.draft.local, to); err != nil {
 		fmt.Fprintln(
-			p.out,
+			p.session.out,
 			"Your clone keeps its files, because you have further edits in them. To update it, run:",
 			status.PullCommand,
 		)

@@ -27,22 +27,24 @@ type cloneEdits struct {
 	onBranch []localgit.Edit // the same changes, merged with the deployed branch
 }
 
-// fetch updates w.branch. Without a node, the deployed branch is the default branch of origin.
+// fetch updates w.branch. Without a node, the deployed branch is the remote's default branch.
 func (w *workspace) fetch(ctx context.Context, node *rpc.Position) (err error) {
 	name := w.branch.Name
+	var accepted signing.Hash
 	if node != nil {
 		name = node.Branch
+		accepted = node.Commit
 	}
 	if name == "" {
 		standard, err := w.repo.Branch(ctx, "")
 		if err != nil {
 			return cli.WithHint(errors.New("no node answers, and the clone does not show which branch is deployed"),
-				"Check the connection with `jaco status`, or run: git remote set-head origin --auto")
+				"Check the connection with `jaco status`, or run: git remote set-head "+w.repo.Remote(ctx)+" --auto")
 		}
 		name = standard.Name
 	}
-	w.repo.FetchApprovals(ctx, name)
-	w.branch, err = w.repo.Branch(ctx, "refs/remotes/origin/"+name)
+	w.repo.SetDeployed(name)
+	w.branch, err = w.repo.FetchDeployed(ctx, accepted)
 	return err
 }
 
@@ -123,7 +125,7 @@ func (w *workspace) head(ctx context.Context) (signing.Hash, error) {
 
 // featureBranch returns the branch that is checked out, or "" for the deployed branch.
 func (w *workspace) featureBranch(ctx context.Context) string {
-	current, _ := w.repo.Output(ctx, "branch", "--show-current") // empty for a detached HEAD
+	current := localgit.CurrentBranch(ctx, w.repo.Dir)
 	if current == w.branch.Name {
 		return ""
 	}

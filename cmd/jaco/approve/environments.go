@@ -93,62 +93,44 @@ func (set sectionSet) lines(linesOf func(reviewSection) []string) []sharedItem[s
 type shownFile struct {
 	path, note, diff string
 	summary          string // replaces the diff
-	isEncrypted      bool
 }
 
-// files returns each diff of the sections once. The diff of an encrypted file may refer to another environment's diff.
-func (set sectionSet) files() []sharedItem[shownFile] {
-	files := share(set, shownFiles, func(s reviewSection, f shownFile) shownFile {
-		f.path = s.anyEnvironment(f.path)
+// files returns each diff of the sections once. The environments' own files count as equal if they differ only in the
+// environment's name. A placeholder then replaces that name.
+func (set sectionSet) files(isWide bool) []sharedItem[shownFile] {
+	const mark = "\x00" // no printable text has it
+	filesOf := func(s reviewSection) []shownFile { return shownFiles(s, isWide) }
+	files := share(set, filesOf, func(s reviewSection, f shownFile) shownFile {
+		general := s.anyEnvironment(f.path)
+		if _, environment := signing.SplitQualifiedName(s.Name); general != f.path {
+			f.path = general
+			f.diff = strings.ReplaceAll(f.diff, environment, mark)
+			f.summary = strings.ReplaceAll(f.summary, s.Name, strings.TrimSuffix(s.Name, environment)+mark)
+		}
 		return f
 	})
-	first := map[string]shownFile{}
 	for i := range files {
 		f := &files[i].item
-		name := files[i].in[0].anyEnvironment(f.path)
-		if isAbridged := f.isEncrypted && f.abridge(first[name]); !isAbridged {
-			first[name] = *f
-		}
+		f.diff = strings.ReplaceAll(f.diff, mark, environmentPlaceholder)
+		f.summary = strings.ReplaceAll(f.summary, mark, environmentPlaceholder)
 	}
 	return files
 }
 
-func shownFiles(s reviewSection) (files []shownFile) {
+const environmentPlaceholder = "‹environment›"
+
+func shownFiles(s reviewSection, isWide bool) (files []shownFile) {
 	for _, f := range s.Files {
-		shown := shownFile{path: f.Path, note: review.Printable(f.Note), diff: f.Diff}
-		if f.Summary != "" {
+		shown := shownFile{path: f.Path, note: review.Printable(f.Note), diff: f.ShortDiff, summary: f.Summary}
+		switch {
+		case f.Summary != "", s.RemovesDeployment && !isWide:
 			shown.diff = ""
-			shown.summary = f.Summary
-		} else if f.ShortDiff != "" {
-			shown.diff, shown.isEncrypted = f.ShortDiff, true
+		case isWide:
+			shown.diff = f.WideDiff
 		}
 		files = append(files, shown)
 	}
 	return files
-}
-
-// maxAbridgedLines limits the lines in which an abridged diff differs. The environments' versions of an encrypted file
-// usually differ only in their deployment's recipient and in a date.
-const maxAbridgedLines = 4
-
-// abridge reduces the diff to the lines that differ from a diff of the same length, and reports whether it did.
-func (f *shownFile) abridge(model shownFile) bool {
-	own, other := slices.Collect(strings.Lines(f.diff)), slices.Collect(strings.Lines(model.diff))
-	if len(own) != len(other) {
-		return false
-	}
-	var differing []string
-	for i, line := range own {
-		if line != other[i] {
-			differing = append(differing, line)
-		}
-	}
-	if len(differing) == 0 || len(differing) > maxAbridgedLines {
-		return false
-	}
-	f.diff = strings.Join(differing, "")
-	f.note = strings.TrimPrefix(f.note+"; like "+model.path+", apart from these lines", "; ")
-	return true
 }
 
 // anyEnvironment replaces the folder of the section's environment in a text with env/*/.

@@ -64,12 +64,27 @@ func (b *branchForecaster) loadPolicy() error {
 	return err
 }
 
-// addTags makes later predictions count tags that have been pushed.
-func (b *branchForecaster) addTags(ids []signing.Hash) {
-	b.Tags = append(b.Tags, ids...)
+// addTag makes later predictions count a signed tag.
+func (b *branchForecaster) addTag(id signing.Hash) {
+	b.Tags = append(b.Tags, id)
 	for _, f := range b.forecasts {
-		f.AddTags(ids...)
+		f.AddTags(id)
 	}
+}
+
+// clusterOf returns the environments of the cluster that runs an environment, as far as the policy shows. The default is
+// the policy's first environment.
+func (b *branchForecaster) clusterOf(environment string) []string {
+	if len(b.trust.Environments) == 0 {
+		return nil
+	}
+	environment = cmp.Or(environment, b.trust.Environments[0])
+	for _, c := range b.trust.Clusters {
+		if slices.Contains(c.Environments, environment) {
+			return c.Environments
+		}
+	}
+	return []string{environment}
 }
 
 // forecastsOf returns a forecast for each cluster on which a tag with the given scope matters.
@@ -100,23 +115,45 @@ func (b *branchForecaster) forecastsOf(scope string) (all []unitForecast, err er
 		clusters = [][]string{nil}
 	}
 	for _, environments := range clusters {
+		unit := folder
+		if listed := b.clusterOf(environment); environment != "" && folder != signing.ClusterUnit && listed[0] != environment {
+			environments = listed
+			unit = signing.UnitName(listed, folder, environment)
+		}
 		f, err := b.estimate(environments, folder == signing.TrustUnit)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, unitForecast{f, folder})
+		all = append(all, unitForecast{f, unit})
 	}
 	return all, nil
 }
 
-// changes returns the changes between two commits; see fleet.Changes.
+// changes returns the changes between two commits; see fleet.Changes. An environment that has never run is new, even if
+// its folder had shared files before.
 func (b *branchForecaster) changes(base, head signing.Hash) ([]fleet.Change, error) {
-	return fleet.Changes(b.repo, b.trust, base, head, func(folder, environment string) bool {
-		forecasts, _ := b.forecastsOf(signing.QualifiedName(folder, environment)) // the outcomes report errors
-		return slices.ContainsFunc(forecasts, func(f unitForecast) bool {
-			unit := f.From.Units[f.unit]
-			return !unit.Tree.IsZero() && unit.Environment == ""
-		})
+	changes, err := fleet.Changes(b.repo, b.trust, base, head, func(folder, environment string) bool {
+		return b.hasApproved(signing.QualifiedName(folder, environment), func(u signing.Unit) bool { return u.Environment == "" })
+	})
+	for i, c := range changes {
+		gainsEnvironment := c.From.Environment == "" && c.To.Environment != "" && c.Unit != signing.ClusterUnit
+		if !gainsEnvironment || c.From.Tree.IsZero() || b.hasApproved(c.Scope, func(signing.Unit) bool { return true }) {
+			continue
+		}
+		request := signing.CompareRequest{Unit: c.Unit, Environments: c.Environments, Head: head}
+		if changes[i].Comparison, err = b.trust.Compare(b.repo, request); err != nil {
+			return nil, err
+		}
+	}
+	return changes, err
+}
+
+// hasApproved reports whether a cluster has approved files for a scope that match.
+func (b *branchForecaster) hasApproved(scope string, matches func(signing.Unit) bool) bool {
+	forecasts, _ := b.forecastsOf(scope) // the outcomes report errors
+	return slices.ContainsFunc(forecasts, func(f unitForecast) bool {
+		unit := f.From.Units[f.unit]
+		return !unit.Tree.IsZero() && matches(unit)
 	})
 }
 

@@ -1,31 +1,22 @@
 package approve
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/review"
-	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
-// reportSuperseded checks the branch after approval tags were pushed, and returns the tags that can still start
+// reportSuperseded compares the statuses from before and after a review, and returns the pushed tags that can still start
 // something. A node runs only the newest content, so a change that arrived during the review holds back the reviewed
 // change.
-func reportSuperseded(ctx context.Context, client *rpc.Client, r *clusterReviewer, pushed []reviewTag,
-	out io.Writer) (current []reviewTag) {
-	cli.AwaitHead(ctx, client)
-	st, err := client.Status(ctx)
-	if err != nil {
-		fmt.Fprintf(out, "Cannot check whether a newer change has arrived: %s\n", review.Printable(err.Error()))
-		return pushed
-	}
+func reportSuperseded(before, after *status.Status, pushed []reviewTag, out io.Writer) (current []reviewTag) {
 	for _, tag := range pushed {
-		newer := supersedingChange(r.status, st, tag)
+		newer := supersedingChange(before, after, tag)
 		if newer == nil {
 			current = append(current, tag)
 			continue

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
-	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -44,6 +42,7 @@ func predictTag(b *branchForecaster, tag reviewTag, key string) (t tagOutcome) {
 
 // withEffect corrects an outcome, so that it says "starts" only if something starts.
 func (tag reviewTag) withEffect(o review.Outcome) review.Outcome {
+	o = tag.plan.apply(o)
 	if tag.staysRolledBack {
 		o.Effect = "stays rolled back, but the change is approved"
 	}
@@ -55,25 +54,44 @@ func (t tagOutcome) cannotCount() bool {
 	return !slices.ContainsFunc(t.outcomes, func(o review.Outcome) bool { return o.TagProblem == "" || o.Doubt != "" })
 }
 
-// RenderOutcomes prints each outcome. It does not repeat the explanation if the previous deployment waits for the same reason.
-func RenderOutcomes(out io.Writer, outcomes []review.Outcome, problemPrefix string) {
-	var explained review.Outcome
+// RenderOutcomes prints the outcomes, indented. Outcomes that differ only in their names share their lines. Wide output
+// adds the reasons for missing approvals. All text passes through review.Printable.
+func RenderOutcomes(out io.Writer, outcomes []review.Outcome, problemPrefix string, isWide bool) {
+	var texts []string
+	var distinct []review.Outcome
+	var names [][]string
 	for _, o := range outcomes {
-		renamed := o
-		renamed.Name = explained.Name
-		if o.State == review.Waits && reflect.DeepEqual(renamed, explained) {
-			fmt.Fprintln(out, wrapLine(out, "  ", o.Name+" waits for the same reason"))
-			continue
+		name := o.Name
+		o.Name = ""
+		text := strings.Join(outcomeLines(o, problemPrefix, isWide), "\n")
+		at := slices.Index(texts, text)
+		if at < 0 {
+			at = len(texts)
+			texts = append(texts, text)
+			distinct = append(distinct, o)
+			names = append(names, nil)
 		}
-		RenderOutcome(out, o, problemPrefix)
-		explained = o
+		names[at] = append(names[at], name)
+	}
+	for i, o := range distinct {
+		if o.Name = strings.Join(names[i], ", "); len(names[i]) > 1 {
+			o.Name = "each of " + o.Name
+		}
+		indent := "  "
+		for _, line := range outcomeLines(o, problemPrefix, isWide) {
+			fmt.Fprintln(out, wrapLine(out, indent, line))
+			indent = "    "
+		}
 	}
 }
 
-// RenderOutcome prints one outcome, indented. All text passes through review.Printable.
-func RenderOutcome(out io.Writer, o review.Outcome, problemPrefix string) {
-	fmt.Fprintln(out, wrapLine(out, "  ", o.Summary()))
-	lines := slices.Clone(o.Notes)
+// outcomeLines returns the summary of an outcome, followed by its details.
+func outcomeLines(o review.Outcome, problemPrefix string, isWide bool) []string {
+	lines := []string{o.Summary()}
+	if isWide && o.State == review.Waits && o.Awaited != "" {
+		lines = append(lines, o.Reason)
+	}
+	lines = append(lines, o.Notes...)
 	for _, tag := range o.Ignored {
 		lines = append(lines, strings.ToUpper(tag.Text[:1])+tag.Text[1:]+".")
 	}
@@ -83,9 +101,7 @@ func RenderOutcome(out io.Writer, o review.Outcome, problemPrefix string) {
 	if o.Doubt != "" {
 		lines = append(lines, "This is uncertain: "+o.Doubt+".")
 	}
-	for _, line := range lines {
-		fmt.Fprintln(out, wrapLine(out, "    ", line))
-	}
+	return lines
 }
 
 // mergeClause describes the merge that outcomes assume. It returns "" for changes on the branch.
@@ -96,49 +112,42 @@ func mergeClause(b *branchForecaster, o review.Outcome) string {
 	return fmt.Sprintf("%s into %s", cmp.Or(o.Merge.String(), "the merge"), review.Printable(b.pullRequest.Branch))
 }
 
-// renderOutcomes prints the outcomes of the tags of one question. The key is "" if the reviewer's key is unknown.
-func renderOutcomes(out io.Writer, b *branchForecaster, tags []reviewTag, key string) {
+// approvalHeading introduces the outcomes of the tags of one question. The key is "" if the reviewer's key is unknown.
+func approvalHeading(b *branchForecaster, tags []reviewTag, key string) string {
 	heading := "With your approval"
 	if key == "" {
-		heading = "Without your approval"
+		heading = "Without your approval, because git's configuration does not show your key"
 	}
 	if merge := mergeClause(b, tags[0].outcome.outcomes[0]); merge != "" {
 		heading += ", after " + merge
 	}
-	fmt.Fprintln(out, terminal.Paint(heading+":", terminal.Bold, terminal.NewTable(out).Colours))
-	for _, tag := range tags {
-		for _, o := range tag.outcome.outcomes {
-			RenderOutcome(out, o, "Your tag would not count: ")
-		}
-	}
-	if key == "" {
-		fmt.Fprintln(out, "git's configuration does not show your key, so a tag is verified only between signing and pushing.")
-	}
-	fmt.Fprintln(out)
+	return heading
 }
 
 // renderReleases prints the changes that a tag releases besides its own.
-func renderReleases(out io.Writer, tag reviewTag) {
+func renderReleases(out io.Writer, isWide bool, tag reviewTag) {
 	switch t := tag.outcome; {
 	case t.unlisted != nil:
 		fmt.Fprint(out, wrapLine(out, "", "! The new policy may release waiting changes, which cannot be listed: "+t.unlisted.Error()), "\n\n")
-	case len(t.releases) == 0 && tag.scope == signing.TrustUnit && t.outcomes[0].State != review.Refused:
+	case isWide && len(t.releases) == 0 && tag.scope == signing.TrustUnit:
 		fmt.Fprint(out, "The new policy releases no waiting or refused change.\n\n")
 	}
 	var sections []reviewSection
 	for _, r := range tag.outcome.releases {
-		sections = append(sections, reviewSection{r.Review, "This also releases", " at " + r.Head.Short(), []string{r.Reason}})
+		sections = append(sections, reviewSection{
+			Review: r.Review, kind: "This also releases", commits: " at " + r.Head.Short(), notes: []string{r.Reason},
+		})
 	}
-	renderReview(out, sections...)
+	renderReview(out, isWide, sections...)
 }
 
 // checkSigned verifies the signature of one tag of a question before the push. If git has not used the expected key, it
 // predicts the outcome of the question's approvals again.
-func checkSigned(out io.Writer, b *branchForecaster, approvals []reviewTag, signed reviewTag, id signing.Hash, expected string) error {
+func (s *reviewSession) checkSigned(b *branchForecaster, approvals []reviewTag, signed reviewTag, expected string) error {
 	if isRequest := approvals[0].scope == ""; isRequest {
 		return nil
 	}
-	key, err := keyOfTag(b, signed, id)
+	key, err := keyOfTag(b, signed)
 	switch {
 	case err != nil && slices.ContainsFunc(approvals[0].outcome.outcomes, func(o review.Outcome) bool { return o.Doubt != "" }):
 		return nil // another policy may be in force
@@ -150,7 +159,7 @@ func checkSigned(out io.Writer, b *branchForecaster, approvals []reviewTag, sign
 	for i := range approvals {
 		approvals[i].outcome = predictTag(b, approvals[i], key)
 	}
-	renderOutcomes(out, b, approvals, key)
+	s.showOutcomes(approvals, approvalHeading(b, approvals, key))
 	if at := slices.IndexFunc(approvals, func(tag reviewTag) bool { return tag.outcome.cannotCount() }); at >= 0 {
 		return fmt.Errorf("the tag %s was not pushed, because it would not count for %s", signed.name, approvals[at].scope)
 	}
@@ -162,8 +171,8 @@ func unacceptedSignature(tag reviewTag, err error) error {
 }
 
 // keyOfTag returns the fingerprint of the key that has signed a tag.
-func keyOfTag(b *branchForecaster, tag reviewTag, id signing.Hash) (string, error) {
-	data, err := signing.ReadObject(b.repo, id, signing.TagObject)
+func keyOfTag(b *branchForecaster, tag reviewTag) (string, error) {
+	data, err := signing.ReadObject(b.repo, tag.id, signing.TagObject)
 	if err != nil {
 		return "", err
 	}

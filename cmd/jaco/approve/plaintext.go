@@ -21,14 +21,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// checkNoPlaintext returns an error if a push of a commit, or of a tag on it, would give origin a secret in plaintext.
-// It checks each commit that origin lacks, because a later removal leaves the secret in the history. If isDraft
+// checkNoPlaintext returns an error if a push of a commit, or of a tag on it, would give the host a secret in plaintext.
+// It checks each commit that is new to the host, because a later removal leaves the secret in the history. If isDraft
 // is set, the commit holds the clone's edits.
 func checkNoPlaintext(ctx context.Context, repo *cli.Clone, tip signing.Hash, isDraft bool) error {
 	search := plaintextSearch{repo: repo, tip: tip}
 	found, err := search.run(ctx, nil)
 	if err == nil && len(found) > 0 {
-		// Origin may have the commits under a ref that the clone does not track, such as a pull request's.
+		// The host may have the commits under a ref that the clone does not track, such as a pull request's.
 		found, err = search.run(ctx, remoteCommits(ctx, repo))
 	}
 	if err != nil {
@@ -43,9 +43,9 @@ func checkNoPlaintext(ctx context.Context, repo *cli.Clone, tip signing.Hash, is
 	return plaintextError(found, signing.Hash{})
 }
 
-// remoteCommits returns the objects that the refs of origin point to, or nil if origin is unreachable.
+// remoteCommits returns the objects that the refs of the host point to, or nil if the host is unreachable.
 func remoteCommits(ctx context.Context, repo *cli.Clone) (ids []string) {
-	refs, _ := repo.Output(ctx, "ls-remote", "origin")
+	refs, _ := repo.Output(ctx, "ls-remote", repo.Remote(ctx))
 	for line := range strings.Lines(refs) {
 		id, _, _ := strings.Cut(line, "\t")
 		ids = append(ids, id)
@@ -60,7 +60,7 @@ type plaintext struct {
 	commit signing.Hash
 }
 
-// plaintextSearch finds the secrets that the history of a commit adds to origin.
+// plaintextSearch finds the secrets that the history of a commit adds to the host.
 type plaintextSearch struct {
 	repo *cli.Clone
 	tip  signing.Hash
@@ -68,7 +68,7 @@ type plaintextSearch struct {
 
 // run treats the remote-tracking branches and the given commits as pushed.
 func (s plaintextSearch) run(ctx context.Context, pushed []string) (found []plaintext, err error) {
-	commits, bases, err := localgit.Outgoing(ctx, s.repo.Dir, s.tip, pushed)
+	commits, bases, err := localgit.Outgoing(ctx, s.repo.Dir, s.repo.Remote(ctx), s.tip, pushed)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (s plaintextSearch) searchFile(file localgit.Edit, secretFiles []string) ([
 	return findSecrets(file.Path, object.Data, isNamed), nil
 }
 
-// withoutPublic removes the values that origin already has in the bases, and the values that the tip declares public.
+// withoutPublic removes the values that the host already has in the bases, and the values that the tip declares public.
 func (s plaintextSearch) withoutPublic(ctx context.Context, found []plaintext, bases []signing.Hash) []plaintext {
 	if found = slices.DeleteFunc(found, func(p plaintext) bool { return p.IsPublic }); len(found) == 0 {
 		return nil

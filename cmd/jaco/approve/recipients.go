@@ -3,8 +3,6 @@ package approve
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
@@ -78,19 +76,15 @@ func deploymentKeys(
 	return names
 }
 
-// withoutForeignReaders removes the approvals of changes in which one environment can read another's secret, and prints
-// the reason. Call nameKeys first.
-func (s *reviewSession) withoutForeignReaders(g reviewGroup) []reviewTag {
-	return slices.DeleteFunc(g.tags, func(tag reviewTag) bool {
-		if tag.scope == "" { // a request, such as a rollback
-			return false
+// foreignReader returns an error if a change of the group lets one environment read another's secret. Call nameKeys first.
+func (g *reviewGroup) foreignReader() error {
+	for _, tag := range g.tags {
+		isRequest := tag.scope == ""
+		if found := g.sections[tag.section].ForeignReader; found != nil && !isRequest {
+			return foreignReaderError("You cannot approve "+tag.scope, *found, "")
 		}
-		found := g.sections[tag.section].ForeignReader
-		if found != nil {
-			fmt.Fprintf(s.out, "%s\n\n", foreignReaderError("You cannot approve "+tag.scope, *found, ""))
-		}
-		return found != nil
-	})
+	}
+	return nil
 }
 
 // foreignReaderError explains a refusal. The remedy sets new values, because the reader may know the old values.

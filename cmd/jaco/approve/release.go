@@ -23,6 +23,7 @@ import (
 // A commit that waits on the branch would hold back the environment's other changes. A release that lacks approvals is therefore
 // pushed only as a tag, and the last approver pushes the commit. The tags count for that commit, because they name the same change.
 type releaser struct {
+	session   *reviewSession
 	repo      *cli.Clone
 	cluster   *images.ClusterState
 	promotion images.Promotion
@@ -30,9 +31,7 @@ type releaser struct {
 	running   signing.Hash // the commit that the source environment runs
 	out       io.Writer
 
-	// isFollowed is set if the caller waits for the rollout. The field released then gets the pushed change.
-	isFollowed bool
-	released   []reviewTag
+	released []reviewTag // the pushed change, if the caller waits for its rollout
 }
 
 // releaseDraft is a release on top of one head of the branch.
@@ -53,7 +52,7 @@ type releaseTask struct {
 
 func (t releaseTask) review(ctx context.Context, s *reviewSession) error {
 	return cli.WithClient(s.global, func(client *rpc.Client) error {
-		r, err := newReleaser(ctx, client, s.repo, t.promotion, t.revision, s.out)
+		r, err := s.newReleaser(ctx, client, t.promotion, t.revision)
 		if err != nil {
 			return err
 		}
@@ -65,13 +64,16 @@ func (t releaseTask) review(ctx context.Context, s *reviewSession) error {
 }
 
 // newReleaser asks the cluster which commit the source environment runs. Unless it is "", the revision selects another commit.
-func newReleaser(ctx context.Context, client *rpc.Client, repo *cli.Clone, p images.Promotion, revision string, out io.Writer) (*releaser, error) {
+func (s *reviewSession) newReleaser(ctx context.Context, client *rpc.Client, p images.Promotion, revision string) (*releaser, error) {
 	cli.AwaitHead(ctx, client)
 	cluster, err := images.ReadCluster(ctx, client)
 	if err != nil {
 		return nil, err
 	}
-	r := &releaser{repo: repo, cluster: cluster, promotion: p, out: out}
+	repo := s.repo
+	repo.SetDeployed(cluster.Node.Branch)
+	repo.Fetch(ctx)
+	r := &releaser{session: s, repo: repo, cluster: cluster, promotion: p, out: s.out}
 	d := cluster.Deployment(p.Source())
 	switch {
 	case d == nil:
@@ -96,11 +98,10 @@ func newReleaser(ctx context.Context, client *rpc.Client, repo *cli.Clone, p ima
 // name returns the deployment that gets the tags.
 func (r *releaser) name() string { return r.promotion.Target().String() }
 
-// draft fetches the branch, and returns the release on top of its head. The result is nil if the branch has the tags already.
+// draft returns the release on top of the head of the branch. The result is nil if the branch has the tags already.
 func (r *releaser) draft(ctx context.Context) (*releaseDraft, error) {
 	node := r.cluster.Node
-	r.repo.FetchApprovals(ctx, node.Branch)
-	base, err := r.repo.Branch(ctx, "refs/remotes/origin/"+node.Branch)
+	base, err := r.repo.FetchDeployed(ctx, node.Commit)
 	if err != nil {
 		return nil, err
 	}
@@ -204,12 +205,18 @@ func (s *reviewSession) reviewRelease(ctx context.Context, r *releaser) error {
 			return err
 		}
 	}
-	renderReview(s.out, d.group.sections...)
+	groups := []reviewGroup{d.group}
+	planner{global: s.global, branch: d.branch}.addPlans(ctx, groups)
+	d.group = groups[0]
+	if err := d.group.refusal("nothing was pushed"); err != nil {
+		return err
+	}
 	if key != "" {
-		if err := r.showOutcome(d, key); err != nil {
+		if err := r.checkOutcome(d, key); err != nil {
 			return err
 		}
 	}
+	s.show(d.group, "With your approval")
 	if !s.sign {
 		_, err := fmt.Fprintln(s.out, "To release it, add --sign.")
 		return err
@@ -217,7 +224,9 @@ func (s *reviewSession) reviewRelease(ctx context.Context, r *releaser) error {
 	if !s.confirm(d.group) {
 		return errNotSigned
 	}
-	r.isFollowed = !s.unattended
+	if err := runHooks(ctx, r.repo, &d.commit); err != nil {
+		return err
+	}
 	return r.push(ctx, d, key)
 }
 
@@ -248,18 +257,16 @@ func (r *releaser) checkSigner(d *releaseDraft, key string) error {
 	return nil
 }
 
-// showOutcome prints the effect of a key's signature. It returns an error if the signature cannot help.
-func (r *releaser) showOutcome(d *releaseDraft, key string) error {
+// checkOutcome predicts the effect of a key's signature. It returns an error if the signature cannot help.
+func (r *releaser) checkOutcome(d *releaseDraft, key string) error {
 	if err := r.checkSigner(d, key); err != nil {
 		return err
 	}
 	o := d.predict(key)
-	fmt.Fprintln(r.out, "With your approval:")
-	RenderOutcome(r.out, o, "")
-	fmt.Fprintln(r.out)
 	if o.State == review.Refused {
-		return fmt.Errorf("nothing was pushed, because the cluster would refuse the release of %s", r.name())
+		return refusalError("nothing was pushed", []string{o.Reason})
 	}
+	d.group.tags[0].outcome.outcomes = []review.Outcome{o}
 	return nil
 }
 

@@ -3,7 +3,6 @@ package approve
 import (
 	"context"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
 
@@ -24,9 +23,9 @@ func (r *clusterReviewer) selectedReleases() []status.ProposedRelease {
 
 // waitingReleases returns a line for each selected release. It has the command that approves the release, if the
 // reviewer can give the next approval.
-func waitingReleases(ctx context.Context, client *rpc.Client, r *clusterReviewer) (lines []string) {
+func (s *reviewSession) waitingReleases(ctx context.Context, client *rpc.Client, r *clusterReviewer) (lines []string) {
 	for _, proposed := range r.selectedReleases() {
-		release, signers := releaseForReviewer(ctx, client, r, proposed, nil)
+		release, signers := s.releaseForReviewer(ctx, client, r, proposed)
 		if release == nil {
 			lines = append(lines, describeRelease(r, proposed))
 			continue
@@ -44,14 +43,14 @@ func describeRelease(r *clusterReviewer, proposed status.ProposedRelease) string
 
 // releaseForReviewer verifies a release that the cluster reports, and returns it with the signers who have approved it.
 // The result is nil unless the reviewer can give the next approval.
-func releaseForReviewer(ctx context.Context, client *rpc.Client, r *clusterReviewer, proposed status.ProposedRelease,
-	out io.Writer) (_ *releaser, signers []string) {
+func (s *reviewSession) releaseForReviewer(ctx context.Context, client *rpc.Client, r *clusterReviewer,
+	proposed status.ProposedRelease) (_ *releaser, signers []string) {
 	folder, to := signing.SplitUnitName(r.status.Cluster.Environments, proposed.Deployment)
 	promotion, source, found := findPromotion(r.branch, images.Promotion{Folder: folder, To: to}, proposed.Revision)
 	if !found {
 		return nil, nil
 	}
-	release, err := newReleaser(ctx, client, r.repo, promotion, source.String(), out)
+	release, err := s.newReleaser(ctx, client, promotion, source.String())
 	if err != nil {
 		return nil, nil
 	}

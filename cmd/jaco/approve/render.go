@@ -4,17 +4,20 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
 )
 
-// renderReview prints the sections. All text from the repository or the cluster passes through review.Printable.
-func renderReview(out io.Writer, sections ...reviewSection) {
+// renderReview prints the sections without their dangers, which belong to the verdict. Wide output adds the details that
+// repeat or explain other lines. All text from the repository or the cluster passes through review.Printable.
+func renderReview(out io.Writer, isWide bool, sections ...reviewSection) {
 	for _, set := range setsOf(sections) {
-		setPrinter{out: out, colours: terminal.NewTable(out).Colours, set: set}.print()
+		setPrinter{out: out, colours: terminal.NewTable(out).Colours, isWide: isWide, set: set}.print()
 	}
 }
 
@@ -22,6 +25,7 @@ func renderReview(out io.Writer, sections ...reviewSection) {
 type setPrinter struct {
 	out     io.Writer
 	colours bool
+	isWide  bool
 	set     sectionSet
 }
 
@@ -30,33 +34,39 @@ var diffColours = map[byte]terminal.Colour{'+': terminal.Green, '-': terminal.Re
 func (p setPrinter) print() {
 	fmt.Fprintln(p.out, terminal.Paint(review.Printable(p.set.title()), terminal.Bold, p.colours))
 	p.list("", terminal.NoColour, func(s reviewSection) []string { return s.notes })
-	p.list("Dangerous changes:", terminal.Red, func(s reviewSection) []string { return s.Dangers })
-	p.list("The new files are invalid:", terminal.Red, problemLines)
-	p.list("Commits:", terminal.NoColour, commitLines)
-	p.list("Effect:", terminal.NoColour, effectLines)
-	for _, f := range p.set.files() {
-		heading := "File " + f.item.path
-		if len(f.in) < len(p.set) {
-			heading += " in " + f.in.environments()
-		}
-		if f.item.note != "" {
-			heading += " (" + f.item.note + ")"
-		}
-		fmt.Fprintf(p.out, "\n%s\n", terminal.Paint(heading, terminal.Bold, p.colours))
-		if f.item.summary != "" {
-			fmt.Fprintln(p.out, wrapLine(p.out, "  ", f.item.summary))
-		}
-		for line := range strings.Lines(f.item.diff) {
-			fmt.Fprintln(p.out, terminal.Paint(strings.TrimSuffix(line, "\n"), diffColours[line[0]], p.colours))
-		}
+	if p.isWide {
+		p.list("", terminal.NoColour, func(s reviewSection) []string { return s.reasons })
 	}
+	p.list("", terminal.NoColour, p.commitLines)
+	for _, f := range p.set.files(p.isWide) {
+		p.printFile(f)
+	}
+	p.list("Effect:", terminal.NoColour, p.effectLines)
+	p.list("The new files are invalid:", terminal.Red, problemLines)
 	fmt.Fprintln(p.out)
+}
+
+func (p setPrinter) printFile(f sharedItem[shownFile]) {
+	heading := "File " + f.item.path
+	if len(f.in) < len(p.set) && f.item.path == f.in[0].anyEnvironment(f.item.path) {
+		heading += " in " + f.in.environments()
+	}
+	if f.item.note != "" {
+		heading += " (" + f.item.note + ")"
+	}
+	if f.item.summary != "" {
+		heading = wrapLine(p.out, "", heading+": "+f.item.summary)
+	}
+	fmt.Fprintln(p.out, terminal.Paint(heading, terminal.Bold, p.colours))
+	for line := range strings.Lines(f.item.diff) {
+		fmt.Fprintln(p.out, terminal.Paint(strings.TrimSuffix(line, "\n"), diffColours[line[0]], p.colours))
+	}
 }
 
 func (p setPrinter) list(heading string, colour terminal.Colour, linesOf func(reviewSection) []string) {
 	lines := p.set.lines(linesOf)
 	if len(lines) > 0 && heading != "" {
-		fmt.Fprintf(p.out, "\n%s\n", terminal.Paint(heading, terminal.Bold, p.colours))
+		fmt.Fprintln(p.out, terminal.Paint(heading, terminal.Bold, p.colours))
 	}
 	indent, environments := "  ", p.set.environments()
 	for _, line := range lines {
@@ -78,7 +88,10 @@ func problemLines(s reviewSection) []string {
 	return strings.FieldsFunc(s.Invalid, func(r rune) bool { return r == '\n' })
 }
 
-func commitLines(r reviewSection) (lines []string) {
+func (p setPrinter) commitLines(r reviewSection) (lines []string) {
+	if r.isRenewal && !p.isWide {
+		return nil
+	}
 	if r.MoreCommits {
 		lines = append(lines, "(earlier commits are not listed, but the diff includes them)")
 	}
@@ -88,24 +101,46 @@ func commitLines(r reviewSection) (lines []string) {
 	return lines
 }
 
-func effectLines(r reviewSection) (lines []string) {
-	lines = append(lines, r.Summary...)
+// maxEffectWidth is the length above which only wide output has the values of a changed setting.
+const maxEffectWidth = 240
+
+func (p setPrinter) effectLines(r reviewSection) (lines []string) {
+	if r.isRenewal && !p.isWide { // the files already run
+		return nil
+	}
+	if p.isWide || !summaryRepeatsFiles(r.Review) {
+		lines = append(lines, r.Summary...)
+	}
 	for _, c := range r.Changes {
+		text := c.String()
+		if len(text) > maxEffectWidth && !p.isWide {
+			text = c.Field + ": changed; -o wide shows the values"
+		}
 		switch {
-		case c.Summarized, c.Redundant:
+		case c.Summarized, c.Redundant, c.IsInDiff && !p.isWide:
 		case c.Service == "":
-			lines = append(lines, c.String())
+			lines = append(lines, text)
 		case c.Kind == desired.Added || c.Kind == desired.Removed:
-			lines = append(lines, fmt.Sprintf("%s is %s, %s", c.Service, c.Kind, c.String()))
+			lines = append(lines, fmt.Sprintf("%s is %s, %s", c.Service, c.Kind, text))
 		default:
-			lines = append(lines, c.Service+"  "+c.String())
+			lines = append(lines, c.Service+"  "+text)
 		}
 	}
 	if len(r.Unpinned) > 0 && len(r.Changes) > 0 {
 		lines = append(lines, desired.UnpinnedNote(r.Unpinned))
 	}
-	if len(lines) == 0 && r.Invalid == "" {
+	if len(r.Changes)+len(r.Summary) == 0 && r.Invalid == "" {
 		return []string{"no setting changes"}
 	}
 	return lines
+}
+
+// summaryRepeatsFiles reports whether the lines of the encrypted files state everything that r.Summary does.
+func summaryRepeatsFiles(r *review.Review) bool {
+	isSummarized := func(f review.File) bool { return f.Summary != "" }
+	isIrregular := func(f review.File) bool {
+		_, isEncrypted := sops.FormatOf(f.Path)
+		return isEncrypted && f.Summary == ""
+	}
+	return slices.ContainsFunc(r.Files, isSummarized) && !slices.ContainsFunc(r.Files, isIrregular) && !r.HasUnnamedKeys()
 }

@@ -30,7 +30,7 @@ func (s *reviewSession) reviewRequest(ctx context.Context, client *rpc.Client, r
 		if err != nil {
 			return err
 		}
-		renderReview(s.out, reviewSection{Review: change, kind: "Change of", commits: commitRange(c)})
+		s.show(reviewGroup{sections: []reviewSection{{Review: change, kind: "Change of", commits: commitRange(c)}}}, "")
 	}
 	pushed, err := s.presentRequest(ctx, client, &p)
 	if err == nil && s.sign && !pushed {
@@ -49,14 +49,19 @@ func (s *reviewSession) presentRequest(ctx context.Context, client *rpc.Client, 
 	if p.tag.commit, err = s.repo.FetchCommit(ctx, p.revision); err != nil {
 		return false, err
 	}
-	if fmt.Fprintln(s.out); !s.ask(review.Printable(p.question)) {
+	if !s.ask(review.Printable(p.question)) {
 		return false, nil
 	}
-	check := func(ids []signing.Hash) error { return checkRequestKey(s.branch, p.tag, ids[0]) }
-	if _, err := pushTags(ctx, s.repo, []reviewTag{p.tag}, check); err != nil {
+	tags := []reviewTag{p.tag}
+	if err := signTags(ctx, s.repo, tags); err != nil {
 		return false, err
 	}
-	fmt.Fprintf(s.out, "Pushed the tag %s\n", review.Printable(p.tag.name))
+	if err := checkRequestKey(s.branch, tags[0]); err != nil {
+		return false, err
+	}
+	if err := s.pushTags(ctx, tags); err != nil {
+		return false, err
+	}
 	return true, followRequest(ctx, client, p.tag.name, p.timeout, s.out)
 }
 
@@ -68,8 +73,8 @@ func renderRequest(out io.Writer, p *preparedRequest) {
 }
 
 // checkRequestKey returns an error if the cluster would ignore a signed request, because trust.yaml does not list its key.
-func checkRequestKey(b *branchForecaster, tag reviewTag, id signing.Hash) error {
-	if _, err := keyOfTag(b, tag, id); err != nil && b.Node != nil { // without the node's state, another policy may be in force
+func checkRequestKey(b *branchForecaster, tag reviewTag) error {
+	if _, err := keyOfTag(b, tag); err != nil && b.Node != nil { // without the node's state, another policy may be in force
 		return unacceptedSignature(tag, err)
 	}
 	return nil

@@ -105,7 +105,7 @@ func (f stackFinder) changedScopes(base, head signing.Hash) (scopes []string) {
 	return scopes
 }
 
-// deployedBranch returns the node's branch, or else origin's default branch.
+// deployedBranch returns the node's branch, or else the remote's default branch.
 func deployedBranch(ctx context.Context, repo *cli.Clone, node *rpc.Position) (_ cli.BranchTip, found bool) {
 	if node != nil {
 		return cli.BranchTip{Commit: node.Commit, Name: node.Branch}, true

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // Hints for a signature that git cannot make, and for a signature that does not count.
@@ -19,39 +19,53 @@ const (
 	unknownKeyHint = "Set user.signingkey to a key that trust.yaml lists, or ask a root signer to add your key."
 )
 
-// pushTags signs the tags and pushes all of them or none. It calls check with the ids of the signed tags before the push.
-// After a failure it deletes the tags, so that no later `git push --tags` publishes them.
-func pushTags(ctx context.Context, repo *cli.Clone, tags []reviewTag, check func(ids []signing.Hash) error) (ids []signing.Hash, err error) {
-	var refs []string
-	defer func() {
-		for i := 0; err != nil && i < len(refs); i++ {
-			err = errors.Join(err, repo.Git(context.WithoutCancel(ctx), "update-ref", "-d", refs[i]))
-		}
-	}()
-	for _, tag := range tags {
+// signTags signs the tags, and sets their ids. The clone gets no ref before the push, so that no later `git push --tags`
+// publishes a tag that was not pushed.
+func signTags(ctx context.Context, repo *cli.Clone, tags []reviewTag) error {
+	for i, tag := range tags {
 		if err := checkNoPlaintext(ctx, repo, tag.commit, false); err != nil { // git sends the tag's commits too
-			return nil, err
+			return err
 		}
 		if err := repo.Git(ctx, "tag", "--sign", "--message", tag.message, tag.name, tag.commit.String()); err != nil {
-			return nil, cli.WithHint(err, cmp.Or(blockingTagHint(ctx, repo, tags), signingHint))
+			return cli.WithHint(err, cmp.Or(blockingTagHint(ctx, repo, tags), signingHint))
 		}
-		refs = append(refs, "refs/tags/"+tag.name)
-		id, err := localgit.ReadID(ctx, repo.Dir, "rev-parse", "--verify", "refs/tags/"+tag.name)
-		if err != nil {
-			return nil, err
+		ref := "refs/tags/" + tag.name
+		id, err := localgit.ReadID(ctx, repo.Dir, "rev-parse", "--verify", ref)
+		if err := errors.Join(err, repo.Git(context.WithoutCancel(ctx), "update-ref", "-d", ref)); err != nil {
+			return err
 		}
-		ids = append(ids, id)
+		tags[i].id = id
 	}
-	if err := check(ids); err != nil {
-		return nil, err
+	return nil
+}
+
+// refsOf returns the refs of signed tags.
+func refsOf(tags []reviewTag) (refs []localgit.Ref) {
+	for _, tag := range tags {
+		refs = append(refs, localgit.Ref{Name: "refs/tags/" + tag.name, ID: tag.id})
 	}
-	if err := repo.Git(ctx, append([]string{"push", "--quiet", "--atomic", "--no-follow-tags", "origin"}, refs...)...); err != nil {
-		if hint := blockingTagHint(ctx, repo, tags); hint != "" {
+	return refs
+}
+
+// pushTags pushes signed tags, if there are any, and prints their names.
+func (s *reviewSession) pushTags(ctx context.Context, tags []reviewTag) error {
+	if len(tags) == 0 {
+		return nil
+	}
+	if err := s.repo.Push(ctx, refsOf(tags)...); err != nil {
+		if hint := blockingTagHint(ctx, s.repo, tags); hint != "" {
 			err = cli.WithHint(err, hint)
 		}
-		return nil, err
+		return err
 	}
-	return ids, nil
+	s.printPushed(tags)
+	return nil
+}
+
+func (s *reviewSession) printPushed(tags []reviewTag) {
+	for _, tag := range tags {
+		fmt.Fprintf(s.out, "Pushed the tag %s\n", review.Printable(tag.name))
+	}
 }
 
 // blockingTagHint returns the command that deletes each tag whose name is a folder in the name of a new tag, or "".
@@ -65,11 +79,11 @@ func blockingTagHint(ctx context.Context, repo *cli.Clone, tags []reviewTag) str
 			}
 		}
 	}
-	remote, _ := repo.Output(ctx, "ls-remote", "--refs", "--tags", "origin") // empty if origin is unreachable
+	remote, _ := repo.Output(ctx, "ls-remote", "--refs", "--tags", repo.Remote(ctx)) // empty if the host is unreachable
 	for _, name := range folders {
 		before := len(commands)
 		if slices.Contains(strings.Fields(remote), "refs/tags/"+name) {
-			commands = append(commands, "git push origin :refs/tags/"+name)
+			commands = append(commands, "git push "+repo.Remote(ctx)+" :refs/tags/"+name)
 		}
 		if _, err := repo.Output(ctx, "show-ref", "--verify", "refs/tags/"+name); err == nil {
 			commands = append(commands, "git tag --delete "+name)

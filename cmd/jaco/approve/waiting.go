@@ -20,45 +20,29 @@ const reviewCommand = "jaco audit review --sign"
 type waitingTask struct{}
 
 func (waitingTask) review(ctx context.Context, s *reviewSession) error {
-	if s.sign && !s.unattended {
+	if s.sign {
 		return (&inbox{session: s}).review(ctx)
 	}
-	return s.inCluster(ctx, false, s.reviewWaiting)
+	return s.inCluster(ctx, false, s.listWaiting)
 }
 
-// reviewWaiting lists the waiting changes, or signs for a script. A script approves only changes. It stops once a change is
-// approved, because that makes the commands of its deployment obsolete.
-func (s *reviewSession) reviewWaiting(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
-	r.onlyFirstChange = s.sign && !s.yes
+// listWaiting shows the waiting changes, releases and commands.
+func (s *reviewSession) listWaiting(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
 	groups, err := r.waiting(ctx)
 	if err != nil {
 		return err
 	}
-	s.requests = append(waitingRequests(r.status, r.unit), r.omitted...)
-	commands := waitingCommands(r.status, r.unit)
 	if isEncoded(s.output) {
-		commands = nil
-	} else {
-		s.requests = append(s.requests, waitingReleases(ctx, client, r)...)
-	}
-	if len(groups) == 0 && len(commands) > 0 {
-		return s.listCommands(commands)
-	}
-	pushed, err := s.present(ctx, groups)
-	switch {
-	case len(pushed) > 0 && err == nil:
-		if len(reportSuperseded(ctx, client, r, pushed, s.out)) > 0 {
-			printFollowCommand(s.out, r)
-		}
-		return nil
-	case len(pushed) > 0, len(commands) == 0, err != nil && !errors.Is(err, errNotSigned):
+		_, err := s.present(ctx, groups)
 		return err
 	}
-	commandsErr := s.listCommands(commands)
-	if s.yes { // no command was signed, so the changes decide the exit code
-		return errors.Join(err, commandsErr)
+	s.requests = slices.Concat(waitingRequests(r.status, r.unit), s.waitingReleases(ctx, client, r))
+	commands := waitingCommands(r.status, r.unit)
+	if len(groups)+len(s.requests) > 0 || len(commands) == 0 {
+		_, err = s.present(ctx, groups)
 	}
-	return commandsErr
+	s.listCommands(commands)
+	return err
 }
 
 // waitingRequests describes the tags that lack an approval, except the commands that waitingCommands returns. An empty
@@ -78,12 +62,14 @@ func waitingRequests(st *status.Status, unit string) (lines []string) {
 	return lines
 }
 
-// inbox asks a person at a terminal about each change, release and command that waits for them.
+// inbox asks about each change, release and command that waits for the user. With --yes, it signs only the changes.
 type inbox struct {
 	session *reviewSession
 	// wasOffered is set once something was shown, and wasSigned once the person has signed something.
 	wasOffered, wasSigned bool
 	wasSkipped            bool        // a change of a revoked key was left out
+	wasRepeated           bool        // the user has signed a change before
+	wasListed             bool        // a release or command was shown without a question
 	approved              []reviewTag // the changes and releases that the person has approved
 }
 
@@ -97,24 +83,34 @@ func (b *inbox) review(ctx context.Context) error {
 		}
 		hasRequests := len(s.requests) > 0
 		s.requests = nil
-		for _, step := range []clusterReview{b.reviewChanges, b.reviewReleases, b.reviewCommands} {
+		steps := []clusterReview{b.reviewChanges, b.reviewNewRenewals, b.reviewReleases, b.reviewCommands}
+		if s.yes {
+			steps = []clusterReview{b.reviewChanges, b.listOthers}
+		}
+		for _, step := range steps {
 			if err := step(ctx, client, r); err != nil && !errors.Is(err, errNotSigned) {
 				return err
 			}
 		}
+		wasIgnored := s.yes && (b.wasSkipped || b.wasRepeated)
 		switch {
-		case b.wasOffered && !b.wasSigned:
+		case (b.wasOffered || wasIgnored) && !b.wasSigned:
 			return errNotSigned
-		case !b.wasOffered && !b.wasSkipped && !hasRequests:
+		case !b.wasOffered && !b.wasSkipped && !b.wasListed && !hasRequests:
 			fmt.Fprintln(s.out, "Nothing to approve. `jaco status sync` shows the state of the repository.")
 		}
 		s.printWaiting(b.approved)
-		return s.followRollouts(ctx, client, r.status.Cluster.Environments, b.approved)
+		if !s.yes {
+			return s.followRollouts(ctx, client, r.status.Cluster.Environments, b.approved)
+		}
+		if len(b.approved) > 0 {
+			printFollowCommand(s.out, r)
+		}
+		return nil
 	})
 }
 
 func (b *inbox) reviewChanges(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
-	s := b.session
 	groups, err := r.waiting(ctx)
 	if err != nil {
 		return err
@@ -123,16 +119,80 @@ func (b *inbox) reviewChanges(ctx context.Context, client *rpc.Client, r *cluste
 	if r.unit == "" {
 		groups = slices.DeleteFunc(groups, b.skipRevoked)
 	}
+	if groups, err = joinRenewals(ctx, r, groups); err != nil {
+		return err
+	}
+	return b.sign(ctx, client, r, groups)
+}
+
+// joinRenewals gives the renewals and the only other change one question. The removal of a signer causes both.
+func joinRenewals(ctx context.Context, r *clusterReviewer, groups []reviewGroup) ([]reviewGroup, error) {
+	isRenewal := func(g reviewGroup) bool { return len(g.tags) > 0 && g.tags[0].infix == reapprovalInfix }
+	if len(groups) != 2 || !groups[0].isJoinable() || !isRenewal(groups[1]) {
+		return groups, nil
+	}
+	groups[0].add(groups[1])
+	groups[0].question = "Approve %s?"
+	return groups[:1], r.alignTags(ctx, groups[0].tags)
+}
+
+// reviewNewRenewals offers the approvals that a policy needs, which this review has just put in force.
+func (b *inbox) reviewNewRenewals(ctx context.Context, _ *rpc.Client, earlier *clusterReviewer) error {
+	isInForce := func(tag reviewTag) bool {
+		return tag.scope == signing.TrustUnit && tag.outcome.outcomes[0].State == review.Approved
+	}
+	if !slices.ContainsFunc(b.approved, isInForce) || earlier.unit != "" {
+		return nil
+	}
+	return b.session.inCluster(ctx, false, func(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
+		signer := b.session.signerName()
+		r.status.Sync.Outdated = slices.DeleteFunc(r.status.Sync.Outdated, func(o status.Outdated) bool {
+			return missingApprovals(earlier.status, o.Deployment) != nil || !slices.Contains(o.Eligible, signer)
+		})
+		g, err := r.renewals(ctx)
+		if err != nil || len(g.tags) == 0 {
+			return err
+		}
+		if err := r.alignTags(ctx, g.tags); err != nil {
+			return err
+		}
+		return b.sign(ctx, client, r, []reviewGroup{g})
+	})
+}
+
+// sign asks about some groups, and waits until the cluster has counted the pushed tags.
+func (b *inbox) sign(ctx context.Context, client *rpc.Client, r *clusterReviewer, groups []reviewGroup) error {
 	if len(groups) == 0 {
 		return nil
 	}
-	pushed, err := s.present(ctx, groups)
+	s := b.session
 	b.wasOffered = true
-	b.wasSigned = len(pushed) > 0
-	if len(pushed) > 0 {
-		b.approved = reportSuperseded(ctx, client, r, pushed, s.out)
+	pushed, err := s.present(ctx, groups)
+	if err != nil {
+		return err
+	}
+	b.wasSigned = true
+	after, err := s.awaitTags(ctx, client, func(st *status.Status) bool { return countsApprovals(r.status, st, pushed) })
+	if err == nil {
+		b.approved = append(b.approved, reportSuperseded(r.status, after, pushed, s.out)...)
 	}
 	return err
+}
+
+// listOthers shows the releases and commands that a script does not sign. An approved change makes the commands of its
+// deployment obsolete.
+func (b *inbox) listOthers(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
+	s := b.session
+	releases := s.waitingReleases(ctx, client, r)
+	for _, line := range releases {
+		terminal.Println(s.out, line, "  ")
+	}
+	commands := waitingCommands(r.status, r.unit)
+	if !b.wasSigned {
+		s.listCommands(commands)
+	}
+	b.wasListed = len(releases)+len(commands) > 0
+	return nil
 }
 
 // skipSigned reports whether the person has signed every change of a group, and prints one line if so.
@@ -147,6 +207,7 @@ func (b *inbox) skipSigned(g reviewGroup) bool {
 		}
 	}
 	if len(g.tags) > 0 {
+		b.wasRepeated = true
 		fmt.Fprintf(s.out, "You have signed the change of %s. It waits for %s.\n", scopesOf(g.tags),
 			awaitedSigner(waiting))
 	}
@@ -178,7 +239,7 @@ func (b *inbox) skipRevoked(g reviewGroup) bool {
 func (b *inbox) reviewReleases(ctx context.Context, client *rpc.Client, r *clusterReviewer) error {
 	s := b.session
 	for _, proposed := range r.selectedReleases() {
-		release, _ := releaseForReviewer(ctx, client, r, proposed, s.out)
+		release, _ := s.releaseForReviewer(ctx, client, r, proposed)
 		if release == nil {
 			terminal.Println(s.out, describeRelease(r, proposed), "  ")
 			continue

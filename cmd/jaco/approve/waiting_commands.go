@@ -75,7 +75,7 @@ func (c *waitingCommand) commandLine() string {
 
 // listCommands shows waiting commands that the command line has not named. Only a person at a terminal can approve
 // them, because a script that expects a change would otherwise run any command that a colleague has requested.
-func (s *reviewSession) listCommands(commands []waitingCommand) error {
+func (s *reviewSession) listCommands(commands []waitingCommand) {
 	for i := range commands {
 		c := &commands[i]
 		renderRequest(s.out, &c.approval)
@@ -85,8 +85,4 @@ func (s *reviewSession) listCommands(commands []waitingCommand) error {
 			fmt.Fprint(s.out, "\nTo sign it, add --sign.\n\n")
 		}
 	}
-	if s.sign && !s.yes {
-		return errNotSigned
-	}
-	return nil
 }

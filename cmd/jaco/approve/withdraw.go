@@ -63,7 +63,9 @@ func (s *reviewSession) reviewWithdrawal(ctx context.Context, client *rpc.Client
 		return err
 	}
 	fmt.Fprintf(s.out, "Pushed the commit %s\n", commit.Short())
-	cli.AwaitHead(ctx, client)
+	if err := s.awaitCommit(ctx, commit); err != nil {
+		return err
+	}
 	if st, err := client.Status(ctx); err == nil && st.Sync.PendingOf(r.unit) != nil {
 		fmt.Fprintf(s.out, "To approve the remaining change, run: %s\n", verified.ApproveCommand(name))
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/review"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -65,7 +66,7 @@ func ownReleaseApprovals(ctx context.Context, r *clusterReviewer) ([]signedAppro
 // ownWaitingApprovals returns the reviewer's approvals of the selected changes that wait on the branch.
 func ownWaitingApprovals(ctx context.Context, r *clusterReviewer) ([]signedApproval, error) {
 	at := r.branch.Node.Position
-	var recorded []signing.Hash // the tags that have counted, which origin may no longer have
+	var recorded []signing.Hash // the tags that have counted, which the git host may no longer have
 	for _, change := range waitingChanges(at, r.unit, r.folder) {
 		for _, part := range change.Parts {
 			for _, approval := range part.Signers {
@@ -156,7 +157,7 @@ func (s *reviewSession) withdrawFromPullRequest(ctx context.Context, head string
 		return err
 	}
 	if len(own) == 0 {
-		return cli.WithHint(fmt.Errorf("origin has no approval tag of yours for the commits of %s", head),
+		return cli.WithHint(fmt.Errorf("the git host has no approval tag of yours for the commits of %s", head),
 			"If the pull request was rewritten, give --head the commit that you approved.")
 	}
 	if err := s.withdrawApprovals(ctx, "the pull request "+head, own); err != nil || !s.sign {
@@ -199,15 +200,19 @@ func (s *reviewSession) withdrawApprovals(ctx context.Context, subject string, o
 	if fmt.Fprintln(s.out); !s.ask("Withdraw your approval?") {
 		return errNotSigned
 	}
-	if _, err := pushTags(ctx, s.repo, withdrawals, func([]signing.Hash) error { return nil }); err != nil {
+	err := signTags(ctx, s.repo, withdrawals)
+	if err == nil {
+		err = s.repo.Push(ctx, refsOf(withdrawals)...)
+	}
+	if err != nil {
 		return fmt.Errorf("your approval still counts: %w", err)
 	}
 	isFinal := s.branch.Options().Rules.ReadsWithdrawals()
+	if err := deleteTags(ctx, s.repo, own); err != nil && !isFinal {
+		return cli.WithHint(err, "Your approval counts until every node is upgraded. "+
+			"If the git host protects tags, ask its administrator to delete the tag.")
+	}
 	for _, a := range own {
-		if err := deleteTag(ctx, s.repo, a.Name); err != nil && !isFinal {
-			return cli.WithHint(err, "Your approval counts until every node is upgraded. "+
-				"If the git host protects tags, ask its administrator to delete the tag.")
-		}
 		fmt.Fprintf(s.out, "Withdrew the approval %s\n", review.Printable(a.Name))
 	}
 	if !isFinal {
@@ -217,9 +222,12 @@ func (s *reviewSession) withdrawApprovals(ctx context.Context, subject string, o
 	return nil
 }
 
-// deleteTag deletes a tag from the clone and from origin.
-func deleteTag(ctx context.Context, repo *cli.Clone, name string) error {
-	return errors.Join(
-		repo.Git(ctx, "update-ref", "-d", "refs/tags/"+name),
-		repo.Git(ctx, "push", "--quiet", "origin", ":refs/tags/"+name))
+// deleteTags deletes tags from the clone, and from the git host if it allows that.
+func deleteTags(ctx context.Context, repo *cli.Clone, tags []signedApproval) (err error) {
+	var refs []localgit.Ref
+	for _, tag := range tags {
+		refs = append(refs, localgit.Ref{Name: "refs/tags/" + tag.Name})
+		err = errors.Join(err, repo.Git(ctx, "update-ref", "-d", "refs/tags/"+tag.Name))
+	}
+	return errors.Join(err, repo.Push(ctx, refs...))
 }

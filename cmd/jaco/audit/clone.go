@@ -21,11 +21,11 @@ type clone struct {
 }
 
 // readClone runs git to read a clone's approval tags and the commits of the given branch. The
-// commits come from both the local branch and origin's remote-tracking branch.
+// commits come from both the local branch and its remote-tracking branch.
 func readClone(ctx context.Context, dir, branch string) (*clone, error) {
 	c := &clone{dir: dir, branchCommits: map[string]bool{}, tags: map[string]string{}}
 	var refs []string
-	for _, ref := range []string{"refs/remotes/origin/" + branch, "refs/heads/" + branch} {
+	for _, ref := range []string{"refs/remotes/" + localgit.RemoteOf(ctx, dir, branch) + "/" + branch, "refs/heads/" + branch} {
 		if _, err := localgit.Output(ctx, c.dir, "rev-parse", "--verify", "--quiet", "--end-of-options", ref+"^{commit}"); err == nil {
 			refs = append(refs, ref)
 		}

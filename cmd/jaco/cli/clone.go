@@ -16,12 +16,11 @@ import (
 type Clone struct {
 	*localgit.Head
 	Dir     string
-	stderr  io.Writer // receives git's messages
-	fetched bool
-	// remoteTags is set once FetchApprovals has succeeded, and fetchProblem if it has failed.
-	remoteTags   tagList
-	fetchProblem string
-	objects      map[signing.Hash]signing.Object // cache for Object
+	fetcher *localgit.Fetcher // nil in a clone that is only read
+	// deployed is the branch that the cluster follows, or "" if it is unknown. The field remote caches its remote.
+	deployed, remote string
+	hasSearchedHost  bool                            // FetchCommit has asked the git host for a missing commit
+	objects          map[signing.Hash]signing.Object // cache for Object
 }
 
 // maxCachedObject is the size up to which a clone keeps an object in memory.
@@ -57,37 +56,27 @@ func (c *Clone) AddMerge(tip, head, tree signing.Hash) (signing.Hash, error) {
 	return id, err
 }
 
-// OpenClone opens the clone that contains dir. Git writes its messages to stderr. The caller must close the clone.
-func OpenClone(ctx context.Context, dir string, stderr io.Writer) (*Clone, error) {
+// OpenClone opens the clone that contains dir. The caller must close the clone.
+func OpenClone(ctx context.Context, global *Flags, dir string) (*Clone, error) {
 	head, err := localgit.OpenHead(ctx, dir)
-	if errors.Is(err, localgit.ErrNoHead) {
-		return nil, WithHint(fmt.Errorf("directory %s is not in a git repository, or git is not installed", dir),
-			"Run the command in your clone of the fleet repository, or pass --repo DIRECTORY.")
+	if !errors.Is(err, localgit.ErrNoHead) {
+		return &Clone{Head: head, Dir: dir, fetcher: &global.Fetcher}, err
 	}
-	return &Clone{Head: head, Dir: dir, stderr: stderr}, err
+	format, _ := localgit.Output(ctx, dir, "rev-parse", "--show-object-format") // empty outside of a repository
+	if strings.TrimSpace(format) == "sha256" {
+		return nil, WithHint(fmt.Errorf("the repository in %s uses SHA-256, but JACO reads only SHA-1 repositories", dir),
+			"Create the fleet repository with `git init --object-format=sha1`.")
+	}
+	return nil, WithHint(fmt.Errorf("directory %s is not in a git repository, or git is not installed", dir),
+		"Run the command in your clone of the fleet repository, or pass --repo DIRECTORY.")
 }
+
+// Messages returns the writer for the output of git and of its hooks.
+func (c *Clone) Messages() io.Writer { return c.fetcher.Messages() }
 
 // Git runs a git command that may talk to the user.
 func (c *Clone) Git(ctx context.Context, arguments ...string) error {
-	return localgit.Run(ctx, c.Dir, c.stderr, arguments...)
-}
-
-// FetchCommit parses a commit's full hash, and fetches from origin if the clone does not have that commit.
-func (c *Clone) FetchCommit(ctx context.Context, hash string) (signing.Hash, error) {
-	id, err := signing.ParseHash(hash)
-	if err != nil {
-		return id, fmt.Errorf("the cluster's status names no valid commit: %w", err)
-	}
-	if _, err = signing.ReadCommit(c, id); errors.Is(err, signing.ErrNotFound) && !c.fetched {
-		if c.fetched, err = true, c.Git(ctx, "fetch", "--quiet", "origin"); err == nil {
-			_, err = signing.ReadCommit(c, id)
-		}
-	}
-	if errors.Is(err, signing.ErrNotFound) {
-		return id, WithHint(fmt.Errorf("the cluster names commit %s, which this clone does not have", id.Short()),
-			"Check that the clone and the cluster belong to the same repository. In a shallow clone, run `git fetch --unshallow`.")
-	}
-	return id, err
+	return localgit.Run(ctx, c.Dir, c.Messages(), arguments...)
 }
 
 // Output runs a git command that does not talk to the user, and returns its output without surrounding space.
@@ -112,11 +101,11 @@ type BranchTip struct {
 // IsRemote reports whether a named branch is a remote-tracking branch.
 func (b BranchTip) IsRemote() bool { return b.Revision != b.Name }
 
-// Branch resolves a branch or commit. An empty argument means origin's default branch.
+// Branch resolves a branch or commit. An empty argument means the remote's default branch.
 func (c *Clone) Branch(ctx context.Context, argument string) (tip BranchTip, err error) {
 	candidates := []string{argument}
 	if argument == "" {
-		candidates = []string{"refs/remotes/origin/HEAD", "refs/remotes/origin/main"}
+		candidates = []string{c.TrackingRef(ctx, "HEAD"), c.TrackingRef(ctx, "main")}
 	}
 	at := slices.IndexFunc(candidates, func(name string) bool { tip.Commit, err = localgit.ResolveCommit(ctx, c.Dir, name); return err == nil })
 	if at < 0 {

@@ -3,13 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,89 +14,33 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-const (
-	approvalRefs = "refs/tags/approve/"
-	// fetchedApprovals holds origin's approval tags that are missing from approvalRefs. A plain fetch misses the tags of
-	// deleted branches.
-	fetchedApprovals = "refs/jaco/approve/"
-)
-
-// tagList maps the names of approval tags, without "approve/", to their objects.
-type tagList map[string]signing.Hash
-
-// listTags runs a git command that prints an object and a ref on each line, and returns the refs below a prefix.
-func (c *Clone) listTags(ctx context.Context, prefix string, arguments ...string) (tagList, error) {
-	out, err := c.Output(ctx, arguments...)
-	tags := tagList{}
-	for line := range strings.Lines(out) {
-		hash, ref, _ := strings.Cut(strings.TrimSpace(line), "\t")
-		if name, found := strings.CutPrefix(ref, prefix); found {
-			tags[name], _ = signing.ParseHash(hash) // git prints full hashes
-		}
-	}
-	return tags, err
-}
-
-func (c *Clone) localTags(ctx context.Context, prefix string) (tagList, error) {
-	return c.listTags(ctx, prefix, "for-each-ref", "--format=%(objectname)%09%(refname)", prefix)
-}
-
-// FetchApprovals fetches origin's approval tags and, unless it is "", a branch. A failure only makes predictions uncertain.
-func (c *Clone) FetchApprovals(ctx context.Context, branch string) {
-	remote, err := c.listTags(ctx, approvalRefs, "ls-remote", "--tags", "--refs", "origin")
-	if err == nil {
-		err = c.fetchMissing(ctx, remote, branch)
-	}
-	if c.remoteTags = remote; err != nil {
-		c.remoteTags = nil
-		c.fetchProblem, _, _ = strings.Cut("this clone may be out of date: "+err.Error(), "\n")
-	}
-}
-
-// fetchMissing fetches a branch and the missing remote tags, and deletes the fetched tags that origin has deleted.
-// Writing a ref for each tag would cost more than the rest of a review.
-func (c *Clone) fetchMissing(ctx context.Context, remote tagList, branch string) error {
-	own, ownErr := c.localTags(ctx, approvalRefs)
-	fetched, fetchedErr := c.localTags(ctx, fetchedApprovals)
-	if err := errors.Join(ownErr, fetchedErr); err != nil {
-		return err
-	}
-	var deletions, refspecs strings.Builder
-	for name, id := range fetched {
-		if remote[name] != id {
-			fmt.Fprintf(&deletions, "delete %s%s\n", fetchedApprovals, name)
-		}
-	}
-	for name, id := range remote {
-		if own[name] != id && fetched[name] != id {
-			fmt.Fprintf(&refspecs, "+%s%s:%s%[2]s\n", approvalRefs, name, fetchedApprovals)
-		}
-	}
-	if branch != "" {
-		fmt.Fprintf(&refspecs, "+refs/heads/%s:refs/remotes/origin/%[1]s\n", branch)
-	}
-	if err := localgit.Feed(ctx, c.Dir, deletions.String(), "update-ref", "--stdin"); err != nil {
-		return err
-	}
-	return localgit.Feed(ctx, c.Dir, refspecs.String(), "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-prune", "--stdin", "origin")
-}
+const approvalRefs = "refs/tags/approve/"
 
 // ApprovalTags returns the approval tags that a node would read, and the reason why some may be missing.
 func (c *Clone) ApprovalTags(ctx context.Context) (ids []signing.Hash, doubt string, err error) {
-	lists := []tagList{c.remoteTags}
-	if c.remoteTags == nil { // approvalRefs may have unpushed tags, so it is only a fallback
-		own, ownErr := c.localTags(ctx, approvalRefs)
-		fetched, fetchedErr := c.localTags(ctx, fetchedApprovals)
-		lists, err = []tagList{fetched, own}, errors.Join(ownErr, fetchedErr)
+	prefixes := []string{localgit.FetchedApprovals, approvalRefs}
+	if c.fetcher != nil {
+		switch hasFetched, err := c.fetcher.Result(); {
+		case hasFetched: // approvalRefs may have unpushed tags, so it is only a fallback
+			prefixes = prefixes[:1]
+		case err != nil:
+			doubt = "this clone may be out of date, because git cannot fetch"
+		}
 	}
-	for _, tags := range lists {
-		for _, name := range slices.Sorted(maps.Keys(tags)) {
-			if c.isNamed(tags[name], "approve/"+name) {
-				ids = append(ids, tags[name])
+	for _, prefix := range prefixes {
+		out, err := c.Output(ctx, "for-each-ref", "--format=%(objectname) %(refname)", prefix)
+		if err != nil {
+			return nil, "", err
+		}
+		for line := range strings.Lines(out) {
+			hash, name, _ := strings.Cut(strings.TrimSpace(line), " "+prefix)
+			id, _ := signing.ParseHash(hash) // git prints full hashes
+			if c.isNamed(id, "approve/"+name) {
+				ids = append(ids, id)
 			}
 		}
 	}
-	return ids, c.fetchProblem, err
+	return ids, doubt, nil
 }
 
 // isNamed reports whether an object is a tag with the given signed name. Nodes ignore a tag whose ref has another name.

@@ -7,6 +7,8 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 )
 
 // Flags holds the flags that all commands share.
@@ -21,12 +23,16 @@ type Flags struct {
 	stdin   func() io.Reader
 	Changed func(flag string) bool // reports whether the command line has the global flag
 
+	// Fetcher fetches for the whole run.
+	Fetcher localgit.Fetcher
+
 	checkVersion func(nodeVersion string) error // see newVersionCheck
 }
 
 // AddTo registers the flags on the root command.
 func (g *Flags) AddTo(root *cobra.Command) {
 	g.stdin, g.Changed = root.InOrStdin, root.PersistentFlags().Changed
+	g.Fetcher.Messages = root.ErrOrStderr
 	g.checkVersion = newVersionCheck(root)
 	root.PersistentFlags().StringVar(&g.Socket, "socket", "/run/jaco/jaco.sock", "`path` of the local jacod socket")
 	root.PersistentFlags().StringVar(&g.server, "server", "",

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
 )
 
 // Confirm prompts the user to type the given word, and returns an error for any other input.
@@ -41,4 +43,12 @@ func ReadLine(ctx context.Context, lines *bufio.Reader) (string, error) {
 	case got := <-read:
 		return got.line, got.err
 	}
+}
+
+// CheckCanConfirm returns an error unless --sign can get a confirmation, from a terminal or from --yes.
+func CheckCanConfirm(cmd *cobra.Command, yes bool) error {
+	if yes || terminal.IsTerminal(cmd.InOrStdin()) {
+		return nil
+	}
+	return Usagef("--sign needs a terminal for its question; in a script, add --yes")
 }

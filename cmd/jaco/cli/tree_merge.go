@@ -17,8 +17,8 @@ var ErrNoMerge = errors.New("git cannot merge it with your changes")
 // necessary. The working tree alone would seem to undo the newer commits of the branch.
 //
 // It returns nil if HEAD contains the accepted commit, or has no common history with it.
-func ReadMerge(ctx context.Context, dir string, accepted signing.Hash) ([]dryrun.File, error) {
-	if !isBehind(ctx, &Clone{Dir: dir}, accepted) {
+func ReadMerge(ctx context.Context, global *Flags, dir, branch string, accepted signing.Hash) ([]dryrun.File, error) {
+	if !isBehind(ctx, &Clone{Dir: dir, fetcher: &global.Fetcher, deployed: branch}, accepted) {
 		return nil, nil
 	}
 	t := treeReader{dir: dir}
@@ -47,7 +47,7 @@ func isBehind(ctx context.Context, repo *Clone, commit signing.Hash) bool {
 		return false
 	}
 	if _, err := repo.Output(ctx, "cat-file", "-e", commit.String()); err != nil {
-		_, _ = repo.Output(ctx, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "origin") // the plan reports a missing history
+		repo.Fetch(ctx)
 	}
 	base, err := repo.MergeBase(ctx, head, commit)
 	return err == nil && base != commit

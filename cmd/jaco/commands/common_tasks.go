@@ -16,7 +16,7 @@ var commonTasks = []struct{ task, command string }{
 	{"Approve what waits for you", "jaco audit review --sign"},
 	{"Approve a change", "jaco audit review shop --sign"},
 	{"Roll back", "jaco audit review shop --rollback --hold --sign"},
-	{"Fix a held or refused change", "jaco status shop --patch | git apply"},
+	{"Fix a held or refused change", "jaco status shop --patch --sign"},
 	{"Restore a volume", "jaco bootstrap restore volume shop/data"},
 	{"Add or remove a colleague", "jaco bootstrap signer add bob bob.pub"},
 	{"Move a Compose host in", "jaco bootstrap import"},

@@ -80,7 +80,7 @@ without numbers.`,
 	add.Flags().BoolVar(&r.preview, "preview", false, "use the environments for previews of pull requests")
 	add.Flags().StringVar(&r.first, "production", "prod", "`name` for the existing environment, if the cluster has no environments yet")
 	add.Flags().StringVar(&r.repo, "repo", ".", "`directory` of the clone")
-	r.signing = worktree.AddSignFlags(add, signer)
+	r.signing = worktree.AddSignFlags(add, global, signer)
 	cmd.AddCommand(add)
 	return cmd
 }

@@ -116,8 +116,8 @@ func Checkout(ctx context.Context, dir string, from Commit, to signing.Hash) err
 	return err
 }
 
-// FastForward updates the current branch from its upstream, if git can do that without touching an edited file.
+// FastForward updates the current branch from its fetched upstream, if git can do that without touching an edited file.
 func FastForward(ctx context.Context, dir string) {
 	// Each caller also works in a clone that is behind.
-	_, _ = Output(ctx, dir, "pull", "--quiet", "--ff-only", "--no-rebase", "--no-autostash", "--no-tags")
+	_, _ = Output(ctx, dir, "merge", "--quiet", "--ff-only", "--no-autostash", "@{upstream}")
 }

@@ -8,17 +8,17 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Outgoing returns the commits that a push of tip would send to origin, newest first, and their parents on origin.
-// Origin has its remote-tracking branches, and the commits in pushed, which the clone may lack.
+// Outgoing returns the commits that a push of tip would send to a remote, newest first, and their parents there.
+// The remote has its remote-tracking branches, and the commits in pushed, which the clone may lack.
 func Outgoing(
-	ctx context.Context, dir string, tip signing.Hash, pushed []string,
+	ctx context.Context, dir, remote string, tip signing.Hash, pushed []string,
 ) (commits, bases []signing.Hash, err error) {
 	var excluded strings.Builder
 	for _, id := range pushed {
 		excluded.WriteString("^" + id + "\n")
 	}
 	cmd := command(ctx, dir, "rev-list", "--topo-order", "--boundary", "--ignore-missing", "--stdin", tip.String(),
-		"--not", "--remotes=origin")
+		"--not", "--remotes="+remote)
 	cmd.Stdin = strings.NewReader(excluded.String())
 	out, err := output(cmd, "rev-list")
 	for line := range strings.FieldsSeq(out) {

@@ -79,7 +79,7 @@ func (s *ScratchIndex) AddAll(ctx context.Context, tops []string) error {
 		case !isFolder && !strings.Contains("\x00"+names, "\x00"+top+"\x00"):
 			continue
 		}
-		if _, err := s.Run(ctx, "add", mode, "--", top); err != nil {
+		if _, err := s.Run(ctx, "add", "--sparse", mode, "--", top); err != nil {
 			return err
 		}
 	}

@@ -40,16 +40,18 @@ func (p *Result) addApprovals(ctx context.Context, repo *cli.Clone, node *rpc.Po
 	if p.Approvals, p.merge, err = approve.PredictMerge(ctx, repo, base, fork, head, node, p.Environments); err != nil {
 		return err
 	}
+	approve.ApplyPlan(p.Approvals, p.Plan)
 	p.head, p.branch = head, base.Revision
 	return nil
 }
 
-// baseOf returns the tip that HEAD would be merged into. If --base names a commit that origin's default branch has
+// baseOf returns the tip that HEAD would be merged into. If --base names a commit that the default branch has
 // moved on from, the result is that branch.
 func (p *Result) baseOf(ctx context.Context, repo *cli.Clone, base string) (cli.BranchTip, error) {
 	if base == "" {
 		name := cmp.Or(p.Branch, "main")
-		if tip, err := repo.Branch(ctx, "refs/remotes/origin/"+name); err == nil && repo.Contains(ctx, tip.Commit, p.Against) {
+		repo.SetDeployed(name)
+		if tip, err := repo.Branch(ctx, repo.TrackingRef(ctx, name)); err == nil && repo.Contains(ctx, tip.Commit, p.Against) {
 			return tip, nil
 		}
 		return cli.BranchTip{Commit: p.Against, Revision: p.Against.Short(), Name: name}, nil
@@ -65,12 +67,12 @@ func (p *Result) baseOf(ctx context.Context, repo *cli.Clone, base string) (cli.
 }
 
 // renderApprovals prints the predicted approvals, and the command that adds one.
-func (p *Result) renderApprovals(out io.Writer) {
+func (p *Result) renderApprovals(out io.Writer, isWide bool) {
 	if len(p.Approvals) == 0 {
 		return
 	}
 	fmt.Fprintf(out, "\nApprovals of commit %s, after %s:\n", p.head.Short(), p.merge)
-	approve.RenderOutcomes(out, p.Approvals, "A new tag would not count: ")
+	approve.RenderOutcomes(out, p.Approvals, "A new tag would not count: ", isWide)
 	if slices.ContainsFunc(p.Approvals, func(o review.Outcome) bool {
 		return o.State == review.Waits && len(o.Eligible) > 0 && o.TagProblem == ""
 	}) {

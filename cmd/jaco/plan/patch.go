@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jaco/approve"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/terminal"
@@ -25,28 +26,49 @@ import (
 type PatchFlags struct {
 	enabled bool
 	choices []int
+	global  *cli.Flags
+	// signFlags has the flags --sign and --yes of each command that shares f.
+	signFlags []*worktree.SignFlags
+	signing   *worktree.SignFlags // the flags of the command that runs; set by prepare
 }
 
 // AddTo registers the flags on cmd.
-func (f *PatchFlags) AddTo(cmd *cobra.Command) {
+func (f *PatchFlags) AddTo(cmd *cobra.Command, global *cli.Flags, follow approve.Follower) {
+	f.global = global
+	f.signFlags = append(f.signFlags, worktree.AddSignFlags(cmd, global, approve.EditSigner(global, follow)))
+	cmd.Flags().Lookup("sign").Usage = "with --patch, write the edit, then show, sign and push the clone's edits"
 	cmd.Flags().BoolVar(&f.enabled, "patch", false, "in a clone, print only the edit that fixes the problem, for git apply")
 	cmd.Flags().IntSliceVar(&f.choices, "choose", nil, "with --patch, use the remedy with this `number` (repeatable)")
 }
 
 // Requested reports whether any of the flags is set.
-func (f *PatchFlags) Requested() bool { return f.enabled || len(f.choices) > 0 }
+func (f *PatchFlags) Requested() bool {
+	return f.enabled || len(f.choices) > 0 || slices.ContainsFunc(f.signFlags, (*worktree.SignFlags).IsSet)
+}
 
-// check refuses the flags that cannot be combined with a patch.
-func (f *PatchFlags) check(cmd *cobra.Command) error {
-	if !f.enabled {
+// prepare refuses the flags that cannot be combined with a patch. With --sign, it updates the clone that contains dir.
+func (f *PatchFlags) prepare(cmd *cobra.Command, dir string) error {
+	if !f.enabled && len(f.choices) > 0 {
 		return cli.Usagef("--choose requires --patch")
+	}
+	if !f.enabled {
+		return cli.Usagef("--sign and --yes require --patch")
 	}
 	for _, name := range []string{"output", "watch", "wait", "revision", "receipt", "healthy-for", "exit-code", "config"} {
 		if cmd.Flags().Changed(name) {
 			return cli.Usagef("--patch cannot be combined with --%s", name)
 		}
 	}
-	return nil
+	f.signing = f.signFlags[max(0, slices.IndexFunc(f.signFlags, (*worktree.SignFlags).IsSet))]
+	return f.signing.UpdateClone(cmd.Context(), dir)
+}
+
+// sign writes a patch to the clone, and signs the clone's edits.
+func (f *PatchFlags) sign(tree *patchTree, subject string) error {
+	if err := cli.WriteChanges(tree.dir, tree.changes()); err != nil {
+		return err
+	}
+	return f.signing.SignEdits(tree.dir, subject)
 }
 
 // patchProblems lists the problems of one cluster that a patch may fix. A node supplies them, so they are untrusted.
@@ -187,7 +209,7 @@ func planProblems(ctx context.Context, global *cli.Flags, tree *patchTree, how O
 
 // RunStatusPatch runs "jaco status --patch".
 func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags PatchFlags) error {
-	if err := flags.check(cmd); err != nil {
+	if err := flags.prepare(cmd, "."); err != nil {
 		return err
 	}
 	tree, err := readPatchTree(cmd.Context())
@@ -208,7 +230,7 @@ func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags 
 		}
 		command = statusPatchCommand(d.DisplayName())
 	}
-	job := patchJob{tree: tree, command: command, choices: flags.choices, clusters: []patchProblems{problemsInStatus(st, t.Deployment)}}
+	job := patchJob{tree: tree, command: command, flags: flags, clusters: []patchProblems{problemsInStatus(st, t.Deployment)}}
 	job.clusters[0].addApprovedNeeds(cmd.Context(), tree.dir, st)
 	if t.Deployment == "" {
 		job.scope = &patchScope{branch: st.Sync.Branch}
@@ -311,7 +333,7 @@ type patchJob struct {
 	tree     *patchTree // nil outside of a clone, where only printHint works
 	command  string     // the command line that prints the patch
 	clusters []patchProblems
-	choices  []int
+	flags    PatchFlags
 	// otherWaits lists the waits of deployments that the patch does not cover. They may compete for the same data.
 	otherWaits []dryrun.DataWait
 	// scope is nil if the problems are already limited to a deployment that the user has named.
@@ -349,7 +371,7 @@ func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
 // run writes the patch to out, and everything else to notes.
 func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	for _, p := range j.clusters {
-		if err := j.tree.requireCommits(ctx, p.needs); err != nil {
+		if err := j.requireCommits(ctx, p.needs); err != nil {
 			return err
 		}
 	}
@@ -370,7 +392,7 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	if err != nil {
 		return err
 	}
-	chosen, err := menu.choose(j.choices)
+	chosen, err := menu.choose(j.flags.choices)
 	needsChoice := errors.Is(err, errNoChoice)
 	if err != nil && !needsChoice {
 		return err
@@ -383,7 +405,7 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	if needsChoice {
 		menu.print(notes)
 		retry := "Run: " + j.command + " --choose NUMBER"
-		if len(steps) == 0 || len(j.choices) > 0 {
+		if len(steps) == 0 || len(j.flags.choices) > 0 {
 			return cli.WithHint(errNoChoice, retry)
 		}
 		chosen = nil
@@ -419,17 +441,40 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if slices.Equal(j.tree.changed(), []string{trustFile}) {
+		subject = "Update the trust policy"
+	}
+	if j.flags.signing.Sign {
+		printSteps(notes, steps)
+		return j.flags.sign(j.tree, subject)
+	}
 	if _, err := out.Write(j.tree.diff(ctx)); err != nil {
 		return err
 	}
-	for _, step := range steps {
-		printWrapped(notes, "", step)
-	}
+	printSteps(notes, steps)
 	if len(result.Restarts) > 0 { // the change that the patch releases may restart others
 		result.Print(notes)
 	}
 	j.printNextCommands(notes, subject)
 	return nil
+}
+
+func printSteps(notes io.Writer, steps []string) {
+	for _, step := range steps {
+		printWrapped(notes, "", step)
+	}
+}
+
+// requireCommits is like patchTree.requireCommits, but first fetches if the clone does not have one of the commits.
+func (j *patchJob) requireCommits(ctx context.Context, hashes []string) error {
+	isMissing := func(hash string) bool {
+		_, err := localgit.ResolveCommit(ctx, j.tree.dir, hash)
+		return hash != "" && err != nil
+	}
+	if slices.ContainsFunc(hashes, isMissing) {
+		j.flags.global.Fetcher.FetchUpstream(ctx, j.tree.dir)
+	}
+	return j.tree.requireCommits(ctx, hashes)
 }
 
 // patchPolicy adds downgrade_approvals to trust.yaml, increases its version, and returns a description of each edit.
@@ -455,12 +500,9 @@ func (j *patchJob) printNextCommands(notes io.Writer, subject string) {
 	if !j.tree.isCurrentDirectory() { // git apply skips the files outside of its directory
 		git += " -C " + status.ShellQuote(j.tree.dir)
 	}
-	for _, number := range j.choices {
+	for _, number := range j.flags.choices {
 		command += fmt.Sprintf(" --choose %d", number)
 	}
 	fmt.Fprintf(notes, "\nApply the patch, unless you just have:\n  %s | %s apply\n", command, git)
-	if slices.Equal(j.tree.changed(), []string{trustFile}) {
-		subject = "Update the trust policy"
-	}
 	fmt.Fprintf(notes, "Then review, sign and push it:\n  %s\n", worktree.SignCommand(j.tree.dir, subject))
 }

@@ -21,7 +21,7 @@ import (
 // privilege. The user's work is the clone's difference from the upstream branch, and the last change of a unit on that
 // branch if the user has signed it.
 type patchScope struct {
-	branch string // the deployed branch, or "" for origin's default branch
+	branch string // the deployed branch, or "" for the remote's default branch
 	folder string // a folder of deployments/ that the user has named, or ""
 	// plan holds the flags of `jaco status plan`, whose --base replaces the branch. It is nil for `jaco status`.
 	plan *Options
@@ -151,7 +151,8 @@ func (s *patchScope) fork(ctx context.Context, repo *cli.Clone) signing.Hash {
 	if s.plan != nil && s.plan.base != "" {
 		name = s.plan.base
 	} else if s.branch != "" {
-		name = "refs/remotes/origin/" + s.branch
+		repo.SetDeployed(s.branch)
+		name = repo.TrackingRef(ctx, s.branch)
 	}
 	tip, err := repo.Branch(ctx, name)
 	if err != nil {

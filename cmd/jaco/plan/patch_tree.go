@@ -17,7 +17,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/fleet"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
-	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/cmd/jaco/worktree"
 	"github.com/jaco-sh/jaco/scheduler/dryrun"
 	"github.com/jaco-sh/jaco/signing"
@@ -48,9 +47,6 @@ func (t *patchTree) requireCommits(ctx context.Context, hashes []string) error {
 		id, err := signing.ParseHash(hash)
 		if err != nil {
 			return fmt.Errorf("the cluster names no valid commit: %w", err)
-		}
-		if _, unknown := localgit.ResolveCommit(ctx, t.dir, hash); unknown != nil {
-			_, _ = localgit.Output(ctx, t.dir, "fetch", "--quiet", "origin") // if this fails, the clone is behind
 		}
 		if clone.IsBehind(ctx, id) {
 			return cli.WithHint(fmt.Errorf("no patch: this clone is behind the cluster: HEAD does not contain commit %s", id.Short()),
@@ -96,12 +92,20 @@ func (t *patchTree) changed() (paths []string) {
 	return paths
 }
 
+// changes returns the edits.
+func (t *patchTree) changes() (changes []cli.FileChange) {
+	before := newPatchTree(t.dir, t.original).files
+	for _, path := range t.changed() {
+		_, exists := before[path]
+		changes = append(changes, cli.FileChange{Path: path, Data: t.files[path].Data, IsNew: !exists})
+	}
+	return changes
+}
+
 // check returns the effects of the edits; see worktree.Edit for the parameters.
 func (t *patchTree) check(ctx context.Context, cluster *worktree.Cluster, allows func(worktree.Effect) bool) (*worktree.Result, error) {
 	e := worktree.Edit{Allows: allows, Advice: "Make the edit manually, in a file that only its environment reads.", Cluster: cluster}
-	for _, path := range t.changed() {
-		e.Changes = append(e.Changes, cli.FileChange{Path: path, Data: t.files[path].Data})
-	}
+	e.Changes = t.changes()
 	clone := worktree.Tree{Dir: t.dir, Files: t.original}
 	return clone.Check(ctx, e)
 }

@@ -47,6 +47,13 @@ func (r *Report) Commands(commands ...string) {
 // PrintChanges lists the files that the command has written.
 func (r *Report) PrintChanges(others []cli.FileChange) {
 	changes := slices.Concat(r.Policy.Changes, others)
+	r.hasChanges = len(changes) > 0
+	if !r.hasChanges {
+		fmt.Fprintln(r.Out, "No file was changed.")
+	}
+	if r.Flags.Sign { // the review shows the files
+		return
+	}
 	for _, c := range changes {
 		verb := "Wrote"
 		if c.Remove {
@@ -54,16 +61,12 @@ func (r *Report) PrintChanges(others []cli.FileChange) {
 		}
 		fmt.Fprintln(r.Out, verb, terminal.Sanitize(c.Path))
 	}
-	r.hasChanges = len(changes) > 0
-	if !r.hasChanges {
-		fmt.Fprintln(r.Out, "No file was changed.")
-	}
+	fmt.Fprintln(r.Out)
 }
 
 // Sign takes the step that puts the edits in force. Without --sign, it prints that step instead.
 func (r *Report) Sign(subject string) error {
 	if r.Flags.Sign {
-		fmt.Fprintln(r.Out)
 		return r.Flags.SignEdits(r.Policy.Dir, subject)
 	}
 	if r.hasChanges {

@@ -19,8 +19,9 @@ func newRestoreFiles(global *cli.Flags) *cobra.Command {
 	var target, directory, recoveryKey string
 	var list bool
 	cmd := &cobra.Command{
-		Use:   "files DEPLOYMENT[/VOLUME] [PATH...] --target FILE",
-		Short: "Extract a dump or files from a backup into a directory",
+		Use:               "files DEPLOYMENT[/VOLUME] [PATH...] --target FILE",
+		ValidArgsFunction: cli.CompleteDeployment(global, cli.Volumes),
+		Short:             "Extract a dump or files from a backup into a directory",
 		Long: `Extract a dump, or files, from a backup into a directory. This changes neither
 production nor the backups, and overwrites no file. Run it on a node, or on any
 machine that has jacod and can reach the target. No cluster has to be running.

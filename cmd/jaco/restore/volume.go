@@ -27,8 +27,9 @@ func newRestoreVolume(global *cli.Flags, signer worktree.Signer) *cobra.Command 
 	var backup backupFlags
 	var signing *worktree.SignFlags
 	cmd := &cobra.Command{
-		Use:   "volume DEPLOYMENT/VOLUME [DIR]",
-		Short: "Write the edit that restores one volume or host path",
+		Use:               "volume DEPLOYMENT/VOLUME [DIR]",
+		ValidArgsFunction: cli.CompleteDeployment(global, cli.Volumes),
+		Short:             "Write the edit that restores one volume or host path",
 		Long: `Edit a clone of the fleet repository so that one volume is restored from a backup.
 With --sign, also review, sign and push the edit, and wait for the result. JACO
 restores into a new volume, and keeps the previous data.
@@ -83,7 +84,7 @@ DIR is any directory in the clone. The default is the current directory.`,
 		},
 	}
 	backup.register(cmd)
-	signing = worktree.AddSignFlags(cmd, signer)
+	signing = worktree.AddSignFlags(cmd, global, signer)
 	return cmd
 }
 

@@ -75,13 +75,13 @@ section "backup", use "backup".`,
 	cmd.Flags().StringSliceVar(&f.environments, "environment", nil, "environment `name` that reads a file outside of env/ (repeatable)")
 	cmd.Flags().StringSliceVar(&f.readers, "readers", nil, "comma-separated `signers` who may read the file, in place of the default")
 	cmd.Flags().StringArrayVar(&f.keys, "age", nil, "another public age or SSH `key` that may read the secret (repeatable)")
-	f.signing = worktree.AddSignFlags(cmd, signer)
+	f.signing = worktree.AddSignFlags(cmd, global, signer)
 	return cmd
 }
 
 // runOnFile shows or edits the file that the arguments select.
 func runOnFile(cmd *cobra.Command, global *cli.Flags, args []string, f flags) error {
-	file, err := openFile(cmd, args, f)
+	file, err := openFile(cmd, global, args, f)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,6 @@ func runOnFile(cmd *cobra.Command, global *cli.Flags, args []string, f flags) er
 	if err != nil || !f.signing.Sign {
 		return err
 	}
-	fmt.Fprintln(cmd.OutOrStdout())
 	return f.signing.SignEdits(file.root,
 		"Change the secret "+terminal.Sanitize(strings.TrimPrefix(file.path, "deployments/")))
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/readers"
-	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -25,6 +24,7 @@ func (u *update) checkDataKey(ctx context.Context) error {
 	if shallow, _ := u.repo.Output(ctx, "rev-parse", "--is-shallow-repository"); shallow != "false" {
 		return errors.New("a shallow clone cannot show who has had the old key")
 	}
+	u.repo.FetchProposals(ctx) // forges keep the commits of squashed and rejected pull requests
 	versions, origin, err := u.historyOf(ctx, dataKey)
 	if err != nil {
 		return fmt.Errorf("the history of the old key is unreadable: %w", err)
@@ -45,20 +45,6 @@ func (u *update) checkDataKey(ctx context.Context) error {
 	return nil
 }
 
-// proposalRefs holds origin's branches and pull requests, also after origin has deleted them.
-const proposalRefs = "refs/jaco/proposals/"
-
-// fetchProposals fetches the commits that are not on the branch, but can show who has had a data key. Forges keep the commits
-// of squashed and rejected pull requests.
-func fetchProposals(ctx context.Context, repo *cli.Clone) {
-	repo.FetchApprovals(ctx, "")
-	arguments := []string{"fetch", "--quiet", "--no-tags", "--no-prune", "--no-write-fetch-head", "--refmap=", "origin"}
-	for _, refs := range []string{"heads/*", "pull/*/head", "merge-requests/*/head"} {
-		arguments = append(arguments, "+refs/"+refs+":"+proposalRefs+refs)
-	}
-	_, _ = repo.Output(ctx, arguments...) // without origin, the clone's own history decides
-}
-
 // historyOf returns the committed files that have a data key, and the first commit with such a file. It searches all paths
 // and branches, because a copy of a file keeps the key, also after `sops updatekeys`.
 func (u *update) historyOf(ctx context.Context, dataKey []byte) (versions []*sops.File, origin signing.Hash, err error) {
@@ -66,7 +52,7 @@ func (u *update) historyOf(ctx context.Context, dataKey []byte) (versions []*sop
 	log, err := u.repo.Output(ctx, slices.Concat([]string{"log"}, strings.Fields(visited), []string{
 		"--format=%H", "--raw", "--no-abbrev", "--no-renames", "--no-show-signature", "--no-follow",
 		"--root", "-m", "--full-history", "--date-order", "--reverse",
-		"--branches", "--remotes", "--glob=refs/*/approve/*", "--glob=" + proposalRefs + "*", "HEAD", u.readers.cluster.Position.Commit.String(), "--", "*.sops.*",
+		"--branches", "--remotes", "--glob=refs/*/approve/*", "--glob=refs/jaco/*", "HEAD", u.readers.cluster.Position.Commit.String(), "--", "*.sops.*",
 	})...)
 	if err != nil {
 		return nil, origin, err

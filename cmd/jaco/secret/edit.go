@@ -61,6 +61,9 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 		return err
 	}
 	printReaders(out, f, updates)
+	if options.signing.Sign && mayUse(result, updates[0].path) { // the review shows the effects
+		return nil
+	}
 	if len(result.Restarts) > 0 || mayUse(result, updates[0].path) {
 		result.Print(out)
 	} else {
@@ -80,9 +83,6 @@ func (f *file) write(ctx context.Context, client *rpc.Client, options flags,
 	files, err := f.expand()
 	if err != nil {
 		return nil, nil, err
-	}
-	if f.variable != "" {
-		fetchProposals(ctx, f.repo)
 	}
 	updates := make([]*update, len(files))
 	for i, selected := range files {
@@ -178,7 +178,7 @@ func (u *update) keepsDataKey(ctx context.Context) bool {
 	}
 	reason := u.checkDataKey(ctx)
 	if reason != nil && len(u.readers.approved) > 0 {
-		u.readers.notes = append(u.readers.notes, "The file gets a new data key, because "+reason.Error()+". All its variables count as changed.")
+		u.readers.notes = append(u.readers.notes, "The file gets a new data key, because "+reason.Error()+".")
 	}
 	return reason == nil
 }
@@ -208,6 +208,9 @@ const (
 // openCluster returns the node's state. If the file is in an environment that the node lacks, the user may just have pushed
 // that environment. The cluster then polls the repository first.
 func (f *file) openCluster(ctx context.Context, client *rpc.Client) (*secretfile.Cluster, error) {
+	if f.cluster != nil {
+		return f.cluster, nil
+	}
 	cluster, err := secretfile.OpenCluster(ctx, client, f.repo)
 	if err != nil || f.environmentFolder() == "" || cluster.Trust.Declares(f.environmentFolder()) {
 		return cluster, err
@@ -302,8 +305,11 @@ func (f *file) set(c *content, nextValue func() ([]byte, error)) error {
 		c.values = sops.SingleValue(value)
 		return nil
 	}
-	delete(c.nonces, f.variable)
-	c.values[f.variable], err = f.stored(string(trimSingleLine(value)))
+	text, err := f.stored(string(trimSingleLine(value)))
+	if text != c.values[f.variable] {
+		delete(c.nonces, f.variable)
+	}
+	c.values[f.variable] = text
 	return err
 }
 
@@ -333,14 +339,12 @@ func (f *file) stored(value string) (string, error) {
 	return text, nil
 }
 
-// printReaders prints one line for all files that the same people can read, and each note once.
+// printReaders prints one line for all files that the same people can read, and the notes.
 func printReaders(out io.Writer, named *file, updates []*update) {
-	var notes []string
 	deployments := map[string][]string{} // by the other readers of their files
 	for _, u := range updates {
 		others := joinReaders(u.readers.namesOf(u.readers.keys))
 		deployments[others] = append(deployments[others], u.readers.deployments[0].name)
-		notes = append(notes, slices.DeleteFunc(u.readers.notes, func(note string) bool { return slices.Contains(notes, note) })...)
 	}
 	if len(updates) == 1 {
 		fmt.Fprintf(out, "Wrote %s. Readers: %s\n", terminal.Sanitize(updates[0].path), joinReaders(updates[0].readers.names()))
@@ -349,6 +353,15 @@ func printReaders(out io.Writer, named *file, updates []*update) {
 			fmt.Fprintf(out, "Wrote %s for %s. Readers of each file: its preview, %s\n",
 				terminal.Sanitize(path.Base(named.path)), joinReaders(deployments[others]), others)
 		}
+	}
+	printReaderNotes(out, updates)
+}
+
+// printReaderNotes prints each note about the readers once.
+func printReaderNotes(out io.Writer, updates []*update) {
+	var notes []string
+	for _, u := range updates {
+		notes = append(notes, slices.DeleteFunc(u.readers.notes, func(note string) bool { return slices.Contains(notes, note) })...)
 	}
 	for _, note := range notes {
 		fmt.Fprintln(out, terminal.Sanitize(note))

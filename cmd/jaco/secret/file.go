@@ -36,10 +36,11 @@ type file struct {
 	data     []byte // nil if the file does not exist
 	// identities returns the user's private keys. The files of one command share them, so a passphrase is needed once.
 	identities func() secretfile.Identities
+	cluster    *secretfile.Cluster // if it is nil, openCluster asks the node
 }
 
 // openFile checks the arguments, and reads the file. The caller must close its clone.
-func openFile(cmd *cobra.Command, args []string, options flags) (*file, error) {
+func openFile(cmd *cobra.Command, global *cli.Flags, args []string, options flags) (*file, error) {
 	format, isEncrypted := sops.FormatOf(filepath.ToSlash(args[0]))
 	if !isEncrypted || filepath.Base(args[0]) == readers.ConfigFile || filepath.Ext(args[0]) == ".ini" {
 		return nil, cli.Usagef("%s is not named like an encrypted file: use NAME.sops.txt for one value, or NAME.sops.env for variables", args[0])
@@ -58,6 +59,7 @@ func openFile(cmd *cobra.Command, args []string, options flags) (*file, error) {
 	if f.root, err = cloneRoot(absolute); err != nil {
 		return nil, err
 	}
+	global.Fetcher.WantsProposals = f.variable != "" // see checkDataKey
 	if err := options.signing.UpdateClone(cmd.Context(), f.root); err != nil {
 		return nil, err
 	}
@@ -73,7 +75,7 @@ func openFile(cmd *cobra.Command, args []string, options flags) (*file, error) {
 	if f.data, err = f.read(); err != nil {
 		return nil, err
 	}
-	f.repo, err = cli.OpenClone(cmd.Context(), f.root, cmd.ErrOrStderr())
+	f.repo, err = cli.OpenClone(cmd.Context(), global, f.root)
 	return f, err
 }
 
@@ -131,8 +133,7 @@ func (f *file) read() ([]byte, error) {
 // checkIsCurrent returns an error if the clone's upstream has another version of the file, because git cannot merge two
 // encrypted files.
 func (f *file) checkIsCurrent(ctx context.Context) error {
-	// If this fetch fails, the comparison uses the result of the last one.
-	_, _ = f.repo.Output(ctx, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head")
+	f.repo.FetchUpstream(ctx)
 	pattern := ":(glob)" + strings.Replace(globEscaper.Replace(f.path), secretfile.AllPreviews, "*", 1)
 	// A branch may have no upstream.
 	changed, _ := f.repo.Output(ctx, "diff", "--name-only", "HEAD...@{upstream}", "--", pattern)

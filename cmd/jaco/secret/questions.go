@@ -29,10 +29,11 @@ import (
 // Questions asks for the values that the edits in a clone need, and writes them to the clone. These are the secrets
 // that an edited deployment lacks, and the secrets of the files that have lost a reader.
 type Questions struct {
-	Client *rpc.Client
-	Repo   *cli.Clone // its directory is the root of the clone
-	Before fs.FS      // the files without the edits
-	Edited []string   // the paths of the edits
+	Client  *rpc.Client
+	Cluster *secretfile.Cluster // the state in which the edits will be pushed
+	Repo    *cli.Clone          // its directory is the root of the clone
+	Before  fs.FS               // the files without the edits
+	Edited  []string            // the paths of the edits
 	// Keyboard is the user's terminal. If it is nil, Ask prints the commands that set the values.
 	Keyboard *os.File
 	Out      io.Writer
@@ -96,7 +97,7 @@ func (a Questions) Ask(ctx context.Context) error {
 	if len(known) > 0 {
 		fmt.Fprintf(
 			a.Out,
-			"A former reader still knows these values. To change them, run:\n  %s\n\n",
+			"A former reader still knows these values. To change them, run:\n  %s\n",
 			strings.Join(known, "\n  "),
 		)
 	}
@@ -115,7 +116,7 @@ func (a Questions) ask(ctx context.Context, q question, identities func() secret
 	}
 	format, _ := sops.FormatOf(q.path) // each question is about an encrypted file
 	f := &file{repo: a.Repo, root: a.Repo.Dir, path: q.path, format: format, variable: q.variable,
-		identities: identities}
+		identities: identities, cluster: a.Cluster}
 	if f.tree, err = worktree.Open(ctx, f.root); err != nil {
 		return err
 	}
@@ -141,17 +142,14 @@ func (a Questions) ask(ctx context.Context, q question, identities func() secret
 		return nil, errKept
 	})
 	if err == nil {
-		printReaders(a.Out, f, updates)
+		printReaderNotes(a.Out, updates)
 	}
 	return err
 }
 
 // find returns the questions about the edited deployments.
 func (a Questions) find(ctx context.Context, tree *worktree.Tree) (questions []question, err error) {
-	cluster, err := secretfile.OpenCluster(ctx, a.Client, a.Repo)
-	if err != nil {
-		return nil, err
-	}
+	cluster := a.Cluster
 	drafts, _ := worktree.Drafts(tree.Files, cluster.Position.Environments) // the review reports invalid files
 	var deployments []*desired.Deployment
 	for _, name := range slices.Sorted(maps.Keys(drafts)) {

@@ -65,8 +65,9 @@ func renderKeys(out io.Writer, st *status.Status, wide bool) error {
 
 func newRecipient(global *cli.Flags) *cobra.Command {
 	return &cobra.Command{
-		Use:   "recipient DEPLOYMENT|cluster|cluster/backup",
-		Short: "Print the age recipient for encrypting secrets",
+		Use:               "recipient DEPLOYMENT|cluster|cluster/backup",
+		ValidArgsFunction: cli.CompleteDeployment(global, nil, "cluster", "cluster/backup"),
+		Short:             "Print the age recipient for encrypting secrets",
 		Long: `Print the age recipient (public key) for the secrets of a deployment, or of
 cluster.yaml or its section "backup". The deployment need not exist yet. You need
 the recipient only for sops and age, and not for "jaco bootstrap secret".

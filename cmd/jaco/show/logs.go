@@ -20,8 +20,9 @@ func newLogs(global *cli.Flags, status *statusFlags) *cobra.Command {
 	var since string
 	var printer logPrinter
 	cmd := &cobra.Command{
-		Use:   "logs DEPLOYMENT[/SERVICE]",
-		Short: "Show the container logs of a deployment or service",
+		Use:               "logs DEPLOYMENT[/SERVICE]",
+		ValidArgsFunction: cli.CompleteDeployment(global, cli.Services),
+		Short:             "Show the container logs of a deployment or service",
 		Long: `Show the logs of all replicas of a deployment or service in time order,
 including the saved logs of containers that were removed in the last 24 hours.
 

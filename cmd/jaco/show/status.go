@@ -54,12 +54,13 @@ unless you name the deployment and a --revision that no longer runs.`
 func Command(global *cli.Flags) *cobra.Command {
 	var flags statusFlags
 	cmd := &cobra.Command{
-		Use:   "status [DEPLOYMENT[/SERVICE]]",
-		Short: "Show the sync state and health of deployments",
+		Use:               "status [DEPLOYMENT[/SERVICE]]",
+		ValidArgsFunction: cli.CompleteDeployment(global, cli.Services),
+		Short:             "Show the sync state and health of deployments",
 		Long: `Show the sync state and health of all deployments, or the replicas of one
 deployment or service. REVISION is the commit that runs. TARGET appears if another
 commit should run. Add -o wide for whole reasons and ignored compose fields.`,
-		Example: "  jaco status\n  jaco status shop/api\n  jaco status --wait --revision $SHA\n  jaco status shop --patch | git apply",
+		Example: "  jaco status\n  jaco status shop/api\n  jaco status --wait --revision $SHA\n  jaco status shop --patch --sign",
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			target, err := cli.ParseTarget(args)
@@ -71,7 +72,7 @@ commit should run. Add -o wide for whole reasons and ignored compose fields.`,
 	}
 	// The details of --wait follow the flags. Subcommands inherit the template.
 	cmd.SetUsageTemplate(cmd.UsageTemplate() + `{{if eq .Name "status"}}` + "\n" + WaitHelp + "\n{{end}}")
-	flags.addTo(cmd)
+	flags.addTo(cmd, global)
 	cmd.PersistentFlags().StringVarP(&flags.output, "output", "o", "table", "output `format`: table, wide, json or yaml")
 	cmd.AddCommand(
 		newStatusSubcommand(global, &flags, "sync", "Show the branch head, pending approvals and refused commits",
@@ -93,13 +94,13 @@ commit should run. Add -o wide for whole reasons and ignored compose fields.`,
 		newLogs(global, &flags),
 		newUsage(global, &flags),
 		newRecipient(global),
-		plan.Command(global, &flags.output),
+		plan.Command(global, &flags.output, FollowRollouts),
 	)
 	return cmd
 }
 
 // AddTo registers the flags that apply to the status of deployments.
-func (f *statusFlags) addTo(cmd *cobra.Command) {
+func (f *statusFlags) addTo(cmd *cobra.Command, global *cli.Flags) {
 	cmd.Flags().BoolVarP(&f.watch, "watch", "w", false, "print the status again after every change")
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "wait until the branch head has converged, failed or been refused")
 	cmd.Flags().StringVar(&f.revision, "revision", "", "with --wait, wait for a head that contains this `commit`")
@@ -107,7 +108,7 @@ func (f *statusFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with 3 unless everything shown is synced and healthy")
 	cmd.Flags().BoolVar(&f.receipt, "receipt", false, "print a signed receipt that the deployment is healthy, for a promotion")
 	cmd.Flags().DurationVar(&f.healthyFor, "healthy-for", 0, "with --receipt, fail unless the deployment has been healthy for this long")
-	f.patch.AddTo(cmd)
+	f.patch.AddTo(cmd, global, FollowRollouts)
 }
 
 // runStatusCommand connects to the daemon and runs "jaco status" for t.
@@ -268,7 +269,7 @@ func newUnreservedSubcommand(global *cli.Flags, flags *statusFlags, name, help s
 		})
 	cmd.Long = cmd.Short + ".\n\nIf a deployment is named \"" + name + "\", it is shown above the list.\n" +
 		"--watch, --wait and --exit-code apply to that deployment."
-	flags.addTo(cmd)
+	flags.addTo(cmd, global)
 	show := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if flags.watch || flags.wait || flags.exitCode || flags.receipt || flags.revision != "" || flags.patch.Requested() {

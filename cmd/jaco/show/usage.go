@@ -18,8 +18,9 @@ import (
 
 func newUsage(global *cli.Flags, flags *statusFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "usage DEPLOYMENT[/SERVICE]",
-		Short: "Show the CPU, memory and request rates of a deployment",
+		Use:               "usage DEPLOYMENT[/SERVICE]",
+		ValidArgsFunction: cli.CompleteDeployment(global, cli.Services),
+		Short:             "Show the CPU, memory and request rates of a deployment",
 		Long: `Show the CPU and memory of each replica, and the requests of each route.
 
 100% CPU is one core. PEAK is the highest value of the last day, and includes the
@@ -62,7 +63,7 @@ a sample. Nodes that did not respond are listed under "missing".`,
 			})
 		},
 	}
-	flags.addTo(cmd)
+	flags.addTo(cmd, global)
 	return cmd
 }
 

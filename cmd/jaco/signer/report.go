@@ -30,7 +30,6 @@ type signerReport struct {
 func (r *signerReport) finishAddition(noSecrets, hasRecipient bool) error {
 	r.PrintChanges(r.secrets.changes)
 	name, trust := r.name, r.Policy.After
-	fmt.Fprintln(r.Out)
 	if slices.Contains(trust.Root, name) {
 		fmt.Fprintf(r.Out, "%s is a root signer. The root threshold is %d of %d.\n", name, trust.RootThreshold, len(trust.Root))
 	} else {
@@ -53,7 +52,7 @@ func (r *signerReport) finishAddition(noSecrets, hasRecipient bool) error {
 	r.List("Not shared, because JACO cannot read its form of SOPS. Use `sops rotate -i --add-age KEY FILE`:", r.secrets.unparsed)
 
 	isNew := findSigner(r.Policy.InForce.Trust, name) == nil
-	if isNew {
+	if isNew && !r.Flags.Sign { // the review shows the fingerprint
 		var fingerprints []string
 		for _, key := range findSigner(trust, name).Keys {
 			fingerprints = append(fingerprints, key.Fingerprint)
@@ -81,6 +80,9 @@ func (r *signerReport) finishAddition(noSecrets, hasRecipient bool) error {
 
 // printReaders lists the people and keys that can read each edited file.
 func (r *signerReport) printReaders() {
+	if r.Flags.Sign { // the review shows who gains and loses access
+		return
+	}
 	var lines []string
 	for _, c := range r.secrets.changes {
 		parsed, err := sops.Parse(c.Path, c.Data)

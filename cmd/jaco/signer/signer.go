@@ -85,7 +85,7 @@ it pushes the policy, and then asks for a new value of each of those secrets.`,
 	for _, sub := range []*cobra.Command{add, remove} {
 		sub.Flags().BoolVar(&flags.noSecrets, "no-secrets", false, "do not change .sops.yaml and the encrypted files")
 		sub.Flags().StringVar(&flags.repo, "repo", ".", "`directory` of the clone")
-		own := worktree.AddSignFlags(sub, signer)
+		own := worktree.AddSignFlags(sub, global, signer)
 		sub.PreRunE = func(cmd *cobra.Command, _ []string) error {
 			flags.signing = own
 			return own.UpdateClone(cmd.Context(), flags.repo)
@@ -206,7 +206,7 @@ const noSecretsHint = "To change only the trust policy, add --no-secrets."
 
 // withCluster calls edit with the state of the cluster, which decides whether a file may be decrypted for others.
 func withCluster(ctx context.Context, global *cli.Flags, dir string, edit func(*secretfile.Cluster) error) error {
-	repo, err := cli.OpenClone(ctx, dir, nil)
+	repo, err := cli.OpenClone(ctx, global, dir)
 	if err != nil {
 		return err
 	}

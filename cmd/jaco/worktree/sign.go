@@ -30,16 +30,20 @@ type SignFlags struct {
 	Sign   bool
 	yes    bool
 	cmd    *cobra.Command
+	global *cli.Flags
 	signer Signer
 }
 
 // AddSignFlags registers the flags.
-func AddSignFlags(cmd *cobra.Command, signer Signer) *SignFlags {
-	f := &SignFlags{cmd: cmd, signer: signer}
+func AddSignFlags(cmd *cobra.Command, global *cli.Flags, signer Signer) *SignFlags {
+	f := &SignFlags{cmd: cmd, global: global, signer: signer}
 	cmd.Flags().BoolVar(&f.Sign, "sign", false, "then show the clone's edits, ask, sign and push them, and wait")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "with --sign, do not ask for confirmation")
 	return f
 }
+
+// IsSet reports whether one of the flags is set.
+func (f *SignFlags) IsSet() bool { return f.Sign || f.yes }
 
 // UpdateClone checks the flags. With --sign, it then fast-forwards the clone that contains dir.
 func (f *SignFlags) UpdateClone(ctx context.Context, dir string) error {
@@ -49,8 +53,12 @@ func (f *SignFlags) UpdateClone(ctx context.Context, dir string) error {
 	case !f.Sign:
 		return nil
 	}
+	if err := cli.CheckCanConfirm(f.cmd, f.yes); err != nil {
+		return err
+	}
+	f.global.Fetcher.FetchUpstream(ctx, dir)
 	localgit.FastForward(ctx, dir)
-	if isUnattended := f.yes || !terminal.IsTerminal(f.cmd.InOrStdin()); isUnattended {
+	if f.yes {
 		return checkNoUntrackedFiles(ctx, dir)
 	}
 	return nil

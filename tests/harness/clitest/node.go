@@ -3,7 +3,6 @@ package clitest
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,7 +19,6 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/outcomes"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
-	"github.com/jaco-sh/jaco/tests/harness/signedlog"
 )
 
 // VerifyingNode serves the result of the real verifier. It runs no containers.
@@ -32,13 +30,15 @@ type VerifyingNode struct {
 	rpc.Joiner
 	rpc.TokenIssuer
 
-	OnRefresh func() // if set, it runs when a client asks for a poll
+	OnRefresh func()                                       // if set, it runs when a client asks for a poll
+	contains  func(tip signing.Hash, revision string) bool // searches the history of origin
 
 	Rotates  atomic.Bool // the cluster secret is being rotated
 	Mu       sync.Mutex  // guards the fields below
 	At       signing.Position
 	trust    *signing.Trust
 	computed signing.Objects
+	source   signing.Source // all objects of the last verification
 	Tip      signing.Hash
 	Pending  []signing.Pending
 	releases []signing.Pending
@@ -107,14 +107,17 @@ func (n *VerifyingNode) Audit(context.Context, cluster.AuditFilter, bool, func(c
 func (n *VerifyingNode) StatusOf([]string) *status.Status { return n.Status() }
 
 // Refresh implements rpc.Member.
-func (n *VerifyingNode) Refresh(context.Context, string) (string, bool, error) {
+func (n *VerifyingNode) Refresh(_ context.Context, revision string) (string, bool, error) {
 	n.Mu.Lock()
 	onRefresh := n.OnRefresh
 	n.Mu.Unlock()
 	if onRefresh != nil {
 		onRefresh()
 	}
-	return n.Status().Sync.Accepted, false, nil
+	n.Mu.Lock()
+	tip := n.Tip
+	n.Mu.Unlock()
+	return n.Status().Sync.Accepted, revision != "" && n.contains(tip, revision), nil
 }
 
 // Status implements rpc.Member.
@@ -153,7 +156,8 @@ func (n *VerifyingNode) Status() *status.Status {
 	outcomes.Derive(st)
 	st.Sync.Releases = diagnosis.ProposedReleases(st, n.releases)
 	for _, o := range n.Outdated {
-		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command}})
+		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command,
+			Reason: o.Reason, Eligible: o.Eligible}})
 	}
 	for _, p := range n.Pending {
 		u := n.At.Units[p.Unit]
@@ -171,41 +175,40 @@ func (n *VerifyingNode) Status() *status.Status {
 	return st
 }
 
-// PlanningNode computes plans against the position that the verifier had reached when the node was started.
-type PlanningNode struct {
-	*VerifyingNode
-	in dryrun.Input
-}
+// PlanningNode also reports whether a waiting policy is invalid.
+type PlanningNode struct{ *VerifyingNode }
 
-// PlanningNode returns a PlanningNode for the team's accepted files.
-func (m *Team) PlanningNode() *PlanningNode {
-	objects, at := maps.Clone(m.Node.computed), m.Node.At
-	for _, object := range signedlog.AllObjects(m.T, m.Origin) {
-		objects[object.ID] = object.Object
-	}
-	src := objects.Over(noObjects{})
-	return &PlanningNode{m.Node, dryrun.Input{
-		Trust: rig.Must[*signing.Trust](m.T)(at.Trust(src)), Policy: at.Policy, Accepted: src, Against: at.Commit, Units: at.Units, Now: time.Now(),
-		Base: rig.Must[*signing.Commit](m.T)(signing.ReadCommit(src, at.Commit)).Tree, Environments: at.Environments,
-	}}
-}
+// PlanningNode returns a PlanningNode for the team's node.
+func (m *Team) PlanningNode() *PlanningNode { return &PlanningNode{m.Node} }
 
 // StatusOf implements rpc.Member.
 func (n *PlanningNode) StatusOf([]string) *status.Status {
 	st := n.Status()
 	for i := range st.Sync.Pending {
-		st.Sync.Pending[i].Invalid = n.in.Policy != nil && n.in.Policy.Problem != ""
+		policy := n.Position().Policy
+		st.Sync.Pending[i].Invalid = policy != nil && policy.Problem != ""
 	}
 	return st
 }
 
-// Plan implements rpc.Member.
-func (n *PlanningNode) Plan(ctx context.Context, sent []rpc.PlanFile) (data []byte, err error) {
+// Plan implements rpc.Member. The node has no replicas, so the result is an offline plan against its position.
+func (n *VerifyingNode) Plan(ctx context.Context, sent []rpc.PlanFile) (data []byte, err error) {
 	var files []dryrun.File
 	for _, f := range sent {
 		files = append(files, dryrun.File{Path: f.Path, Mode: dryrun.Mode(f.Mode), Data: f.Data})
 	}
-	in := n.in
+	n.Mu.Lock()
+	at := n.At
+	in := dryrun.Input{
+		Trust: n.trust, Policy: at.Policy, Accepted: n.source, Against: at.Commit, Units: at.Units, Now: time.Now(),
+		Environments: at.Environments,
+	}
+	n.Mu.Unlock()
+	accepted, err := signing.ReadCommit(in.Accepted, at.Commit)
+	if err != nil {
+		return nil, err
+	}
+	in.Base = accepted.Tree
 	if in.Tree, err = dryrun.NewTree(files); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package clitest
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -24,7 +25,9 @@ type PullRequest struct {
 	Alice   *rig.Key
 	GitHome *rig.Git
 	Anchor  signing.Hash
-	Socket  string // nothing listens there unless a test starts a node
+	// Stderr receives the messages of git and the progress of commands. The default is os.Stderr.
+	Stderr io.Writer
+	Socket string // nothing listens there unless a test starts a node
 }
 
 // NewPullRequest returns a clone whose last commit is unsigned, and writes the given files.
@@ -56,10 +59,26 @@ func (p *PullRequest) Commit(t *testing.T, key *rig.Key, files map[string]string
 	return rig.Must[signing.Hash](t)(signing.ParseHash(rig.Must[string](t)(p.CommitFiles(t.Context(), files, rig.CommitOptions{Message: "change", Key: key}))))
 }
 
-// Jaco runs a command line in the clone, and returns its output followed by its error.
+// Jaco runs a command line in the clone, and returns its output followed by its error. If the command asks whether to
+// sign, the input is typed at a terminal, and each further question gets no answer.
 func (p *PullRequest) Jaco(t *testing.T, input, line string) string {
 	t.Helper()
-	return p.JacoReading(t, strings.NewReader(input), strings.Fields(line))
+	args := strings.Fields(line)
+	if !needsTerminal(args) {
+		return p.JacoReading(t, strings.NewReader(input), args)
+	}
+	const endOfInput = "\x04"
+	keyboard, terminal := OpenTerminal(t)
+	_, err := io.WriteString(keyboard, input+strings.Repeat(endOfInput, maxQuestions))
+	check(t, err)
+	return p.JacoReading(t, terminal, args)
+}
+
+// maxQuestions exceeds the number of questions of any command in a test.
+const maxQuestions = 50
+
+func needsTerminal(args []string) bool {
+	return slices.Contains(args, "--sign") && !slices.Contains(args, "--yes")
 }
 
 // JacoReading is like jaco, for any standard input and for arguments that contain spaces.
@@ -93,7 +112,7 @@ func (p *PullRequest) ExecuteContext(ctx context.Context, t *testing.T, input io
 	root.SetArgs(args)
 	root.SetIn(input)
 	root.SetOut(out)
-	root.SetErr(os.Stderr)
+	root.SetErr(cmp.Or[io.Writer](p.Stderr, os.Stderr))
 	return root.ExecuteContext(ctx)
 }
 

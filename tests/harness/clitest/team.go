@@ -76,6 +76,11 @@ func NewTeam(t *testing.T, policy string, environments ...string) *Team {
 	m.Anchor = m.Commit(t, m.Keys["root"], map[string]string{"trust.yaml": text + policy})
 	m.Node = &VerifyingNode{computed: signing.Objects{},
 		At: signing.Position{Commit: m.Anchor, Anchor: true, Environments: environments}}
+	m.Node.OnRefresh = m.Sync
+	m.Node.contains = func(tip signing.Hash, revision string) bool {
+		_, err := m.Shell(t.Context(), fmt.Sprintf("git -C %s merge-base --is-ancestor %s %s", m.Origin, revision, tip))
+		return err == nil
+	}
 	m.Commit(t, m.Keys["root"], map[string]string{"README.md": "fleet\n"})
 	m.Commit(t, m.Keys["alice"], files)
 	for _, name := range append([]string{""}, environments...) {
@@ -128,9 +133,12 @@ func (m *Team) Squash() {
 	m.Push()
 }
 
-// Run is like Jaco, for the test of the team.
+// Run is like Jaco, for the test of the team. If the user types an answer, each rollout succeeds.
 func (m *Team) Run(input, line string) string {
 	m.T.Helper()
+	if needsTerminal(strings.Fields(line)) {
+		defer m.Deploy()()
+	}
 	return m.Jaco(m.T, input, line)
 }
 
@@ -175,6 +183,7 @@ func (m *Team) Sync() {
 	maps.Copy(n.computed, v.Computed)
 	n.Outdated = outdated
 	n.trust = trust
+	n.source = src
 	n.At, n.Tip, n.Pending = v.Position, tip, v.Pending
 	n.releases = review.ProposedReleases(src, v.Position, tip, tags)
 	if v.Unsigned != nil {
@@ -182,21 +191,18 @@ func (m *Team) Sync() {
 	}
 }
 
-// Deploy makes the node verify origin whenever a client asks, and report each rollout as successful. The result undoes that.
+// Deploy makes the node report each rollout as successful. The result undoes that.
 func (m *Team) Deploy() (undo func()) {
 	n := m.Node
-	set := func(deploys bool, onRefresh func()) {
+	set := func(deploys bool) (earlier bool) {
 		n.Mu.Lock()
 		defer n.Mu.Unlock()
-		n.deploys, n.OnRefresh = deploys, onRefresh
+		earlier = n.deploys
+		n.deploys = deploys
+		return earlier
 	}
-	deployed, earlier := n.deploys, n.OnRefresh
-	if earlier == nil {
-		set(true, m.Sync)
-	} else {
-		set(true, earlier)
-	}
-	return func() { set(deployed, earlier) }
+	earlier := set(true)
+	return func() { set(earlier) }
 }
 
 type noObjects struct{}

@@ -37,7 +37,7 @@ func TestReadersChangeNoSpec(t *testing.T) {
 				return d
 			}
 			for _, first := range []*Deployment{compile(file, Options{}), compile(file, Options{IgnoreReaders: true})} {
-				options := Options{IgnoreReaders: true, KeptDigests: KeptDigestsAfter(first)}
+				options := Options{IgnoreReaders: true, KeptDigests: Options{}.KeptDigestsAfter(first)}
 				for _, same := range []string{file, withReader(file)} {
 					next := compile(same, options)
 					if next.Services[0].SpecHash != first.Services[0].SpecHash || len(Diff(first, next)) > 0 {
