@@ -101,7 +101,7 @@ func printWideRecords(t *testing.T, out io.Writer) {
 		Entries: []status.BackupEntry{{At: *at}},
 		SavedAt: at, BeganAt: at, EndedAt: at, ProvedAt: at, Next: at,
 	}}}, false))
-	approve.RenderOutcome(out, review.Outcome{Notes: []string{strings.Repeat("A long note. ", 20)}}, "")
+	approve.RenderOutcomes(out, []review.Outcome{{Notes: []string{strings.Repeat("A long note. ", 20)}}}, "", false)
 	check(t, audit.PrintRecords(out, []cluster.AuditRecord{{
 		Number: 1, Time: *at, Type: "rolled-back", Actor: "node:server-1", Deployment: "wordpress", Revision: "71ba8e6741ce",
 		Message: "revision 71ba8e6741ce was rolled back to ab8b64d60bfc",

@@ -15,43 +15,34 @@ func TestEnvironmentsAreShownTogether(t *testing.T) {
 			Dangers: dangers,
 			Summary: []string{own + "/a.sops.env: added KEY"},
 			Files: []review.File{
-				{Path: "deployments/shop/compose.yaml", Diff: "+shared\n"},
-				{Path: own + "/.env", Diff: "+MODE=" + value + "\n"},
+				{Path: "deployments/shop/compose.yaml", ShortDiff: "+shared\n"},
+				{Path: own + "/.env", ShortDiff: "+MODE=" + value + "\n"},
 				{Path: own + "/a.sops.env", ShortDiff: "+KEY=(encrypted)\n+recipient=" + environment + "\n"},
 			},
 		}}
 	}
 	var out strings.Builder
-	renderReview(&out, section("prod", "live", "loses data", "opens a port"), section("a", "test", "opens a port"), section("b", "test", "opens a port"))
-	const want = `Change of shop@prod, shop@a, shop@b
-
-Dangerous changes:
-  opens a port
-  In prod:
-    loses data
-
+	s := reviewSession{out: &out}
+	s.show(reviewGroup{sections: []reviewSection{
+		section("prod", "live", "loses data", "opens a port"),
+		section("amber", "test", "opens a port"),
+		section("blue", "test", "opens a port"),
+	}}, "")
+	const want = `Change of shop@prod, shop@amber, shop@blue
+File deployments/shop/compose.yaml
++shared
+File deployments/shop/env/prod/.env
++MODE=live
+File deployments/shop/env/*/a.sops.env
++KEY=(encrypted)
++recipient=‹environment›
+File deployments/shop/env/*/.env in amber, blue
++MODE=test
 Effect:
   deployments/shop/env/*/a.sops.env: added KEY
 
-File deployments/shop/compose.yaml
-+shared
-
-File deployments/shop/env/prod/.env in prod
-+MODE=live
-
-File deployments/shop/env/prod/a.sops.env in prod
-+KEY=(encrypted)
-+recipient=prod
-
-File deployments/shop/env/*/.env in a, b
-+MODE=test
-
-File deployments/shop/env/a/a.sops.env in a (like deployments/shop/env/prod/a.sops.env, apart from these lines)
-+recipient=a
-
-File deployments/shop/env/b/a.sops.env in b (like deployments/shop/env/prod/a.sops.env, apart from these lines)
-+recipient=b
-
+! shop@prod, shop@amber, shop@blue: opens a port
+! shop@prod: loses data
 `
 	if out.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", &out, want)

@@ -236,7 +236,7 @@ func TestTagOfUnknownKeyIsVerifiedBeforePush(t *testing.T) {
 func TestConfiguredKey(t *testing.T) {
 	m := clitest.NewTeam(t, clitest.TeamRules(1))
 	m.Run("", "version") // sets git's environment
-	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), m.Dir, nil))
+	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), &cli.Flags{}, m.Dir))
 	defer repo.Close()
 	alice := m.Keys["alice"]
 	m.As("alice")

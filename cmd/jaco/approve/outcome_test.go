@@ -13,8 +13,8 @@ func TestSameReasonIsPrintedOnce(t *testing.T) {
 		{Name: "shop@prod", State: review.Waits, Reason: "1 of 2 approvals"},
 		{Name: "shop@staging", State: review.Waits, Reason: "1 of 2 approvals"},
 		{Name: "wiki", State: review.Waits, Reason: "0 of 2 approvals"},
-	}, "")
-	const want = "  shop@prod waits: 1 of 2 approvals\n  shop@staging waits for the same reason\n  wiki waits: 0 of 2 approvals\n"
+	}, "", false)
+	const want = "  each of shop@prod, shop@staging waits: 1 of 2 approvals\n  wiki waits: 0 of 2 approvals\n"
 	if out.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}

@@ -32,7 +32,7 @@ type Flags struct {
 // AddTo registers the flags on the root command.
 func (g *Flags) AddTo(root *cobra.Command) {
 	g.stdin, g.Changed = root.InOrStdin, root.PersistentFlags().Changed
-	g.Fetcher.Messages = root.ErrOrStderr
+	g.Fetcher.Stderr = root.ErrOrStderr
 	g.checkVersion = newVersionCheck(root)
 	root.PersistentFlags().StringVar(&g.Socket, "socket", "/run/jaco/jaco.sock", "`path` of the local jacod socket")
 	root.PersistentFlags().StringVar(&g.server, "server", "",

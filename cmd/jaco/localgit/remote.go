@@ -43,13 +43,21 @@ func RemoteOf(ctx context.Context, dir, branch string) string {
 // Fetcher is the only code that fetches. One run of a command has one Fetcher, because each login at the git host may
 // need a passphrase or the touch of a security key.
 type Fetcher struct {
-	// Messages returns the writer for git's messages, and for the warning after a failure.
-	Messages func() io.Writer
+	// Stderr returns the writer for git's messages, and for the warning after a failure. If it is nil, they are discarded.
+	Stderr func() io.Writer
 	// WantsProposals makes each fetch update Proposals too.
 	WantsProposals bool
 
 	attempted map[string]bool // by remote and refspec
 	err       error
+}
+
+// Messages returns the result of f.Stderr.
+func (f *Fetcher) Messages() io.Writer {
+	if f.Stderr == nil {
+		return io.Discard
+	}
+	return f.Stderr()
 }
 
 // Fetch updates FetchedApprovals and some branches, unless this run has already done so. The host may have deleted each

@@ -36,7 +36,7 @@ func TestCommitsOfAnOlderPolicy(t *testing.T) {
 	fleet := newFleet(t)
 	accepted := rig.Must[signing.Hash](t)(localgit.ReadID(t.Context(), fleet.Dir, "rev-parse", "HEAD"))
 	rig.Must[string](t)(fleet.CommitFiles(t.Context(), map[string]string{"README.md": "more"}, rig.CommitOptions{Message: "unsigned"}))
-	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), fleet.Dir, nil))
+	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), &cli.Flags{}, fleet.Dir))
 	defer repo.Close()
 	for version, want := range map[int]struct {
 		refused int
@@ -62,7 +62,7 @@ func TestCommitWithAnUnknownHeader(t *testing.T) {
 	text := strings.Replace(git("cat-file", "commit", "HEAD"), "\n\n", "\ngitbutler-headers-version 2\n\n", 1)
 	check(t, os.WriteFile(file, []byte(text+"\n"), 0o600))
 	git("reset", "--hard", git("hash-object", "-t", "commit", "-w", file))
-	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), fleet.Dir, nil))
+	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), &cli.Flags{}, fleet.Dir))
 	defer repo.Close()
 	for rules, want := range map[signing.Rules]signing.Reason{
 		signing.RulesRelease7: signing.ReasonMalformed,

@@ -20,7 +20,7 @@ func TestUnsignedCommitsCanBeSquashed(t *testing.T) {
 	rig.Must[string](t)(fleet.CommitFiles(t.Context(), map[string]string{"trust.yaml": policy, "keys/hub.pub": hub.Public}, rig.CommitOptions{Message: "trust"}))
 	plan := &dryrun.Plan{Against: rig.Must[signing.Hash](t)(localgit.ReadID(t.Context(), fleet.Dir, "rev-parse", "HEAD")), TrustVersion: 1}
 	rig.Must[string](t)(fleet.CommitFiles(t.Context(), map[string]string{"README.md": "more"}, rig.CommitOptions{Message: "unsigned"}))
-	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), fleet.Dir, nil))
+	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), &cli.Flags{}, fleet.Dir))
 	defer repo.Close()
 	verifyCommits(t.Context(), repo, nil, plan, false)
 	if len(plan.Refused) != 0 || len(plan.Warnings) != 1 || !strings.Contains(plan.Warnings[0], "squash merge by hub") {

@@ -155,7 +155,7 @@ func TestClaimNamesSignersAndQuotesSubjects(t *testing.T) {
 	}
 	m.As("alice").Sh(`git commit -q --allow-empty -m "$(printf 'shop "1.5"\033[2J')"`)
 	m.As("bob").Sh("git tag -s -m Approve approve/shop/2")
-	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), m.Dir, nil))
+	repo := rig.Must[*cli.Clone](t)(cli.OpenClone(t.Context(), &cli.Flags{}, m.Dir))
 	defer repo.Close()
 	claim := review.Claim{From: hash("HEAD~1"), Commit: hash("HEAD"), Tags: []signing.Hash{hash("approve/shop/2")}, Time: time.Now()}
 	current := rig.Must[*signing.Trust](t)(signing.LoadTrust(repo, claim.From))
