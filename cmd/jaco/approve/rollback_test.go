@@ -3,7 +3,6 @@ package approve
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -42,7 +41,7 @@ func blogReviewer(t *testing.T, services ...string) (_ *clusterReviewer, commits
 		files := map[string]string{"deployments/blog/compose.yaml": fmt.Sprintf("# %d\nservices: {web: {%s}}\n", i, service)}
 		commits = append(commits, rig.Must[string](t)(repo.CommitFiles(t.Context(), files, rig.CommitOptions{Message: "change"})))
 	}
-	clone := rig.Must[*cli.Clone](t)(cli.OpenClone(context.WithoutCancel(t.Context()), repo.Dir, os.Stderr))
+	clone := rig.Must[*cli.Clone](t)(cli.OpenClone(context.WithoutCancel(t.Context()), &cli.Flags{}, repo.Dir))
 	t.Cleanup(func() { check(t, clone.Close()) })
 	st := &status.Status{Sync: status.Sync{Accepted: anchor}, Deployments: []status.Deployment{{Name: "blog"}}}
 	at := signing.Position{Commit: rig.Must[signing.Hash](t)(signing.ParseHash(anchor))}
