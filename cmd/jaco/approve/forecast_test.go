@@ -338,7 +338,7 @@ func TestPlanOfDivergedHeadReadsTheMerge(t *testing.T) {
 	accepted := rig.Must[signing.Hash](t)(signing.ParseHash(strings.TrimSpace(m.Sh("git rev-parse main"))))
 	dir := strings.TrimSpace(m.Sh("git rev-parse --show-toplevel"))
 	read := func() (text string) {
-		for _, f := range rig.Must[[]dryrun.File](t)(cli.ReadMerge(t.Context(), dir, accepted)) {
+		for _, f := range rig.Must[[]dryrun.File](t)(cli.ReadMerge(t.Context(), &cli.Flags{}, dir, "main", accepted)) {
 			text += string(f.Data)
 		}
 		return text
