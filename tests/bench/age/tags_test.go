@@ -112,7 +112,7 @@ func (t *team) report(suffix string) {
 	for range samples {
 		inNode := measure(t.b, t.node)
 		out, cost := runJaco(t.b, t.node, "audit", "review", "reviewed-0", "--repo", clone)
-		if !strings.Contains(string(out), "1 of 2 approvals") {
+		if !strings.Contains(string(out), "Change of reviewed-0") {
 			t.b.Fatalf("the review shows no waiting change:\n%s", out)
 		}
 		costs = append(costs, cost.cpu+inNode().cpu)

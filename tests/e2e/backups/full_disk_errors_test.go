@@ -80,7 +80,7 @@ func TestRequestsFailOnAFullDisk(t *testing.T) {
 		t.Errorf("the first alarm does not advise freeing the disk:\n%s", alarm)
 	}
 	shell := c.NewShell(t, c.Any(), c.Alice, c.Repo)
-	out := shell.Run("yes | jaco audit review shop --backup --sign")
+	out := shell.Run("jaco audit review shop --backup --sign --yes")
 	remedy := regexp.MustCompile("the backup of shop/files is not verified: .*`(jaco .*)`").FindStringSubmatch(out)
 	if remedy == nil {
 		t.Fatalf("the request prints no warning with a remedy:\n%s", out)
@@ -88,7 +88,7 @@ func TestRequestsFailOnAFullDisk(t *testing.T) {
 
 	c.Check(disk.Free())
 	awaitMessage(t, c, chat, "the outage of web has ended")
-	if out := shell.Run("yes | " + remedy[1]); strings.Contains(out, "not verified") {
+	if out := shell.Run(remedy[1] + " --yes"); strings.Contains(out, "not verified") {
 		t.Errorf("%s makes no verified backup:\n%s", remedy[1], out)
 	}
 	awaitMessage(t, c, chat, "backups of shop/files succeed again")

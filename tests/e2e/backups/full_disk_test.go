@@ -157,7 +157,7 @@ func (n *fullDiskNight) replaceDamagedLog(t *testing.T) {
 	t.Log(remedy[0])
 
 	restarted := time.Now()
-	n.shell.Run("yes | " + remedy[1])
+	n.shell.Run(remedy[1] + " --yes")
 	if out := n.shell.Run("jaco status logs shop/db"); strings.Contains(out, "cannot read") {
 		t.Errorf("after the restart, jaco status logs still reports an error:\n%s", out)
 	}

@@ -40,7 +40,7 @@ func TestCopyDumpToStaging(t *testing.T) {
 	shell := c.NewShell(t, c.Any(), c.Alice, c.Repo)
 	run := func(lines ...string) (out string) {
 		for _, line := range lines {
-			out = shell.Run("yes | { " + line + "\n}")
+			out = shell.Run(stage.WithYes(line))
 			t.Logf("$ %s\n%s", line, out)
 		}
 		return out

@@ -79,9 +79,6 @@ func (e *randomEditor) pin(unit string) randomEdit {
 }
 
 func (e *randomEditor) changeSigner(string) (edit randomEdit) {
-	for _, unit := range append([]string{wiki}, e.shops()...) {
-		edit.scope = append(edit.scope, unit+"/web") // it mounts a whole encrypted file
-	}
 	if len(e.colleagues) > 0 {
 		edit.command = "jaco bootstrap signer remove " + e.colleagues[0]
 		e.colleagues = nil

@@ -55,7 +55,7 @@ func checkWaitingReview(f *fleet) {
 			if len(items) == 0 || len(items[0].Outcomes) == 0 {
 				f.t.Fatalf("the review predicts nothing:\n%s", r)
 			}
-			f.run(p, "echo y | jaco audit review --sign "+f.name(unit))
+			f.run(p, "jaco audit review --sign --yes "+f.name(unit))
 			f.settleTags()
 			f.wantOutcome(items[0].Outcomes[0], r)
 			effects = append(effects, reviewEffects(items)...)
@@ -85,7 +85,7 @@ func checkPullRequestReview(f *fleet) {
 	var last result
 	for _, p := range f.approvers {
 		last = f.run(p, "git fetch -q && jaco audit review -o json --head origin/proposal")
-		f.run(p, "yes | jaco audit review --sign --head origin/proposal")
+		f.run(p, "jaco audit review --sign --yes --head origin/proposal")
 	}
 	f.alice.Run("git merge -q --no-ff -S --no-edit proposal && git push -q")
 	f.settle()
@@ -119,7 +119,7 @@ func checkRollbackReview(f *fleet) {
 		command := "jaco audit review --rollback " + f.name(unit)
 		r := f.run(f.alice, command+" -o json")
 		items := decode[[]reviewed](f, r)
-		f.run(f.alice, "echo y | "+command+" --sign")
+		f.run(f.alice, command+" --sign --yes")
 		f.settle()
 		if d := f.deployment(unit); d.Revision != items[0].Head.String() {
 			f.t.Errorf("%s runs %s:\n%s", unit, d.Revision, r)
@@ -133,7 +133,7 @@ func checkRollbackReview(f *fleet) {
 func checkRestartReview(f *fleet) {
 	for _, unit := range f.deployments {
 		before := f.containers()
-		r := f.run(f.alice, "echo y | jaco audit review --restart --sign "+f.name(unit)+"/web")
+		r := f.run(f.alice, "jaco audit review --restart --sign --yes "+f.name(unit)+"/web")
 		f.settle()
 		f.wantSame("the replaced services", []string{unit + "/web"}, f.replacedSince(before), r)
 	}

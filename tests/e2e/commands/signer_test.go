@@ -24,22 +24,24 @@ func printedList(r result, heading string) (items []string) {
 	return items
 }
 
-// changeSigners runs a signer command, and the review that it prints. It declines the secrets at first, to check the policy's
-// effect separately. It compares the predicted restarts and outdated deployments with the node.
+// changeSigners runs a signer command, and the review that it prints. It stashes the secrets at first, to check the
+// policy's effect separately. It compares the predicted restarts and outdated deployments with the node.
 func (f *fleet) changeSigners(arguments string) {
 	f.t.Helper()
 	f.approveWaiting() // so that only the command restarts services
 	before := f.containers()
 	r := f.run(f.alice, "jaco bootstrap signer "+arguments)
-	command := stage.SignCommand(f.t, r.stdout)
-	hasProposal := f.node.Status().Sync.PendingOf(signing.TrustUnit) != nil
-	policy := f.try(f.alice, `printf "y\nn\n" | `+command)
-	f.t.Log(policy)
-	if hasProposal {
+	command := stage.SignCommand(f.t, r.stdout) + " --yes"
+	var policy result
+	if hasProposal := f.node.Status().Sync.PendingOf(signing.TrustUnit) != nil; hasProposal {
+		policy = f.try(f.alice, command)
 		f.wantText(policy, "mallory", "Your other edits stay in this clone")
+	} else {
+		policy = f.run(f.alice, "git stash -qu -- . ':!trust.yaml' ':!keys' && "+command+" && git stash pop -q")
 	}
+	f.t.Log(policy)
 	if pushes := strings.Count(policy.stdout, " to main\n"); pushes != 1 || f.alice.Run("git status --porcelain deployments") == "" {
-		f.t.Fatalf("want one question for the policy, and one for the secrets:\n%s", policy)
+		f.t.Fatalf("want one push of the policy, without the secrets:\n%s", policy)
 	}
 	f.settlePolicy()
 	var predicted, outdated []string
@@ -51,7 +53,7 @@ func (f *fleet) changeSigners(arguments string) {
 	}
 	f.wantSame("the outdated deployments", predicted, outdated, r)
 
-	secrets := f.run(f.alice, "echo y | "+command)
+	secrets := f.run(f.alice, command)
 	f.t.Log(secrets)
 	f.settle()
 	f.approveWaiting()

@@ -23,7 +23,7 @@ func (f *fleet) followSteps(edit result, prepare func()) {
 			continue
 		}
 		r := f.signEdits(step, prepare)
-		needsNextStep := i < len(steps)-1 && strings.Contains(r.stderr, "needs privileges")
+		needsNextStep := i < len(steps)-1 && strings.Contains(r.stderr, "needs the privilege")
 		if r.code != 0 && !needsNextStep {
 			f.t.Fatal(r)
 		}

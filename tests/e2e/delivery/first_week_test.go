@@ -160,13 +160,14 @@ func (o *office) reviewTwoCommits(t *testing.T) {
 	o.publish("Open the admin page", map[string]string{shop + "env/prod/jaco.yaml": adminRoutes("")})
 	o.publish("Fix a comment", map[string]string{shop + "env/prod/.env": "# a comment\n"})
 	o.answers("/admin", http.StatusUnauthorized, "")
-	wantInOrder(t, o.Member(1).Jaco("status"), "shop@prod:", "1 of 2 approvals (alice); waiting for bob or carol")
+	wantInOrder(t, o.Member(1).Jaco("status"), "shop@prod:", "bob or carol must approve it; signed by alice")
 	const danger = "route shop.test/admin no longer requires a login"
 	for _, path := range []string{"/", "/deployments/shop@prod", "/revisions/" + o.Head()} {
 		_, page := o.request(t.Context(), dashboard+path, http.Header{}, nil)
 		wantInOrder(t, page, danger, "Open the admin page", "Fix a comment", "jaco audit review --sign")
 	}
-	wantInOrder(t, o.approve("carol", "shop@prod"), danger, "alice  Open the admin page", "alice  Fix a comment", "+# a comment", "auth: {basic: users}", "Pushed")
+	wantInOrder(t, o.approve("carol", "shop@prod"),
+		"alice  Open the admin page", "alice  Fix a comment", "+# a comment", "auth: {basic: users}", danger, "Pushed")
 	o.answers("/admin", http.StatusOK, "version 1")
 }
 
@@ -193,7 +194,8 @@ func (o *office) rollBackAlone(t *testing.T) {
 	wantInOrder(t, o.run("alice", "jaco status plan"), "this ends the requested rollback of shop@prod", "MESSAGE: (none) → wrong")
 	o.Commit(nil)
 	o.Push()
-	wantInOrder(t, o.run("carol", "jaco audit review shop@prod --sign"), "Net change of shop@prod", "brings back web environment.MESSAGE: (none) → wrong", ":1 → 3")
+	wantInOrder(t, o.run("carol", "jaco audit review shop@prod --sign"),
+		"Net change of shop@prod", ":1 → 3", "brings back web environment.MESSAGE: (none) → wrong")
 	o.Member(1).Converge()
 	o.answers("/", http.StatusOK, "version 3")
 }
@@ -268,7 +270,8 @@ func (o *office) colleagueLeaves(t *testing.T) {
 	rig.Must[string](t)(o.Repo.Git(t.Context(), "checkout", working, "--", "deployments"))
 	o.publish("Repair hello", nil)
 
-	wantInOrder(t, o.run("carol", "jaco audit review --sign"), "All files of shop@prod", "again?")
+	wantInOrder(t, o.run("carol", "jaco audit review --sign"),
+		"Change of hello@prod", "All files of shop@prod", "Approve hello@prod, shop@prod?")
 	o.Member(1).Converge()
 }
 

@@ -64,7 +64,7 @@ func newShop(t *testing.T, c *stage.Cluster) *shop {
 
 // follow runs a command, and the commands that it prints. The shell is on a node, so it needs no token.
 func (s *shop) follow(command string) {
-	for _, printed := range stage.StepCommands(s.alice.Run("yes | { " + command + "; }")) {
+	for _, printed := range stage.StepCommands(s.alice.Run(stage.WithYes(command))) {
 		if !strings.HasPrefix(printed, "jaco bootstrap token ") {
 			s.follow(printed)
 		}

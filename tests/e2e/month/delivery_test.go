@@ -43,7 +43,7 @@ func (m *month) push(message string) {
 func (m *month) pushAllApproved(message string) {
 	m.t.Helper()
 	m.push(message)
-	m.bob.Run("yes | jaco audit review --sign")
+	m.bob.Run("jaco audit review --sign --yes")
 	m.Deliver(m.Any())
 }
 
@@ -76,7 +76,7 @@ func (s *site) configure(message, fault string) {
 func (d *deployment) pushApproved(message string) {
 	d.m.t.Helper()
 	d.m.push(message)
-	d.m.bob.Run("yes | jaco audit review " + d.qualifiedName() + " --sign")
+	d.m.bob.Run("jaco audit review " + d.qualifiedName() + " --sign --yes")
 }
 
 // pushBuild builds an image, and the image bot commits its tag.

@@ -21,7 +21,7 @@ func addAndRemoveColleague(m *month) {
 	m.alice.Write(map[string]string{"carol.pub": key.Public})
 	added := m.alice.Run("jaco bootstrap signer add carol ~/carol.pub")
 	signed := m.signAsPrinted(added)
-	m.wantText(m.approveEverything(m.bob), "carol can now read")
+	m.wantText(m.approveEverything(m.bob), "new readers: carol")
 	m.runPrinted(m.alice, added, "jaco bootstrap token ")
 	m.alice.Run("jaco bootstrap token --read --name carol-laptop --owner alice")
 	carol.Run(decrypt)
@@ -86,7 +86,7 @@ func (m *month) signAsPrinted(output string) string {
 // approveEverything approves all that waits, waits for the rollouts, and returns the review.
 func (m *month) approveEverything(shell *stage.Shell) string {
 	m.t.Helper()
-	out := shell.Run("yes | jaco audit review --sign")
+	out := shell.Run("jaco audit review --sign --yes")
 	m.alice.Run("jaco status --wait")
 	return out
 }

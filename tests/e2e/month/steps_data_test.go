@@ -93,7 +93,7 @@ func backUpNow(m *month) (saved int) {
 	m.t.Helper()
 	m.customer.pauseDuring(func(acknowledged int) {
 		saved = acknowledged
-		m.bob.Run("yes | jaco audit review " + m.database.qualifiedName() + " --backup --sign")
+		m.bob.Run("jaco audit review " + m.database.qualifiedName() + " --backup --sign --yes")
 	})
 	checkOrders(m)
 	return saved
@@ -193,7 +193,7 @@ func undoRestoreOfImportedVolume(m *month) {
 	m.openYAML(m.shop.file("compose.yaml")).set("volumes.receipts", `x-jaco-backup: {schedule: "0 0 29 2 *"}`)
 	m.shop.pushApproved("Back up the receipts")
 	m.alice.Run("jaco status --wait")
-	m.bob.Run("yes | jaco audit review shop@prod --backup --sign")
+	m.bob.Run("jaco audit review shop@prod --backup --sign --yes")
 	checkOrders(m) // the backup lacks these orders
 
 	const restore = "jaco bootstrap restore volume shop@prod/receipts"
@@ -201,7 +201,7 @@ func undoRestoreOfImportedVolume(m *month) {
 		printed := m.mustPrint(restore, "(?s)later, set `name: (.*?)` and `x-jaco-restore: (.*?)`.*Wrote (\\S+\\.yaml)")
 		m.shop.pushApproved("Restore the receipts")
 		m.shop.waitForRollout()
-		m.bob.Run("yes | jaco audit review shop@prod --backup --sign")
+		m.bob.Run("jaco audit review shop@prod --backup --sign --yes")
 		file := m.openYAML(printed[3])
 		file.set("volumes.receipts.name", printed[1])
 		file.set("volumes.receipts.x-jaco-restore", printed[2])

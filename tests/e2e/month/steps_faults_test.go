@@ -46,7 +46,7 @@ func hangWithData(m *month) {
 	hung := m.shop.checkServed()
 	m.shop.mustRequest(http.MethodPost, "/hang")
 	m.shop.waitForStatus("to be Degraded", func(d *status.Deployment) bool { return d.Health == status.HealthDegraded })
-	m.bob.Run("yes | " + m.waitUntilPrinted("jaco status shop@prod", `jaco audit review \S+ --restart --sign`)[0])
+	m.bob.Run(m.waitUntilPrinted("jaco status shop@prod", `jaco audit review \S+ --restart --sign`)[0] + " --yes")
 	m.shop.waitForRestart(hung)
 }
 

@@ -27,12 +27,12 @@ func mergeAfterOthers(m *month) {
 	m.blog.configure("greeting", "none")
 	m.edit(m.blog.file(".env"), `(?m)^REGISTRY=`, "STOP_GRACE=8s\n$0")
 	m.alice.Run("git commit -qaS -m 'Greet readers' && git push -q origin new-greeting && git switch -q main")
-	m.bob.Run("git fetch -q && yes | jaco audit review --head origin/new-greeting --sign")
+	m.bob.Run("git fetch -q && jaco audit review --head origin/new-greeting --sign --yes")
 
 	m.blog.pushBuild()
 	m.bob.Run(`git pull -q --ff-only && sed -i 's/^    restart: always/&\n    stop_grace_period: ${STOP_GRACE:-9s}/' ` + m.blog.file("compose.yaml") +
 		" && git commit -qaS -m 'Stop sooner' && git push -q")
-	m.alice.Run("git pull -q --ff-only && yes | jaco audit review blog --sign")
+	m.alice.Run("git pull -q --ff-only && jaco audit review blog --sign --yes")
 	m.wantText(m.bob.Run("jaco audit review --head origin/new-greeting"), "→ greeting", "stop_grace_period: 9s → 8s")
 
 	m.alice.Run("git merge -q --squash new-greeting")
@@ -47,7 +47,7 @@ func forgetToPush(m *month) {
 	m.alice.Run("git commit -qaS -m 'Greet late readers'")
 	wait := "jaco status " + m.blog.name + " --wait"
 	m.alice.Run(m.mustPrint(wait, `1 commit on main that is not pushed.* run: (.*)`)[1])
-	m.bob.Run("yes | jaco audit review " + m.blog.name + " --sign")
+	m.bob.Run("jaco audit review " + m.blog.name + " --sign --yes")
 	if out := m.alice.Run(wait); strings.Contains(out, "not pushed") {
 		m.t.Errorf("the warning remains after the push:\n%s", out)
 	}

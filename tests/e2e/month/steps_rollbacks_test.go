@@ -74,7 +74,7 @@ func holdRollback(m *month) {
 	if code != 3 || !strings.Contains(out, "no person has signed its images or settings") {
 		m.t.Fatalf("the wait for the held commit exits with %d:\n%s", code, out)
 	}
-	review := m.bob.Run("yes | " + printedCommand(m, out, "If it fixes the fault"))
+	review := m.bob.Run(printedCommand(m, out, "If it fixes the fault") + " --yes")
 	if !strings.Contains(review, "→ "+m.blog.committed.build) {
 		m.t.Errorf("the review does not show the new image:\n%s", review)
 	}
@@ -107,7 +107,7 @@ func mergeOldChangeDuringRollback(m *month) {
 	m.alice.Run("git checkout -q -b old-change")
 	m.openYAML(m.blog.file("compose.yaml")).set("services.web.environment.THEME", "dark")
 	m.alice.Run("git commit -qaS -m 'Use the dark theme' && git push -q origin old-change && git checkout -q main")
-	m.bob.Run("git fetch -q && yes | jaco audit review --head origin/old-change --sign")
+	m.bob.Run("git fetch -q && jaco audit review --head origin/old-change --sign --yes")
 	stage.Pass(m.t, time.Second) // the resolution of a signature's date
 
 	running := rollBack(m.blog, "", good)
@@ -120,7 +120,7 @@ func mergeOldChangeDuringRollback(m *month) {
 // rollBack requests a rollback with only bob's signature, and checks that it leads to the given release.
 func rollBack(s *site, flags string, to release) page {
 	s.m.t.Helper()
-	s.m.bob.Run("yes | jaco audit review " + s.qualifiedName() + " --rollback --sign " + flags)
+	s.m.bob.Run("jaco audit review " + s.qualifiedName() + " --rollback --sign --yes " + flags)
 	s.m.bob.Run("jaco status " + s.qualifiedName() + " --wait")
 	s.expected = to
 	return s.checkServed()

@@ -17,7 +17,7 @@ func changeAPIKey(m *month) {
 	before := m.shop.checkServed()
 	m.wantText(m.alice.Run("echo second | "+secret)+"\n", "these services restart: "+m.shop.qualifiedName()+"/web\n")
 	m.push("Change the API key")
-	review := m.bob.Run("yes | jaco audit review " + m.shop.qualifiedName() + " --sign")
+	review := m.bob.Run("jaco audit review " + m.shop.qualifiedName() + " --sign --yes")
 	if !strings.Contains(review, "API_KEY") || slices.Contains(strings.Fields(review), "POSTGRES_PASSWORD:") {
 		m.t.Errorf("the review must name only the API key:\n%s", review)
 	}

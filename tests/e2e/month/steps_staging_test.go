@@ -93,7 +93,7 @@ func followEnvironmentSteps(m *month, command string) int {
 	out, count := m.alice.Sign(command)
 	m.t.Logf("$ %s\n%s", command, out)
 	if next := regexp.MustCompile(`Next, bob runs: (.*)`).FindStringSubmatch(out); next != nil {
-		m.bob.Run("yes | " + next[1])
+		m.bob.Run(next[1] + " --yes")
 	}
 	return count
 }

@@ -60,7 +60,7 @@ func TestRecipe(t *testing.T) {
 	defer stop()
 	writer.Go(func() { r.client.write(writing) })
 	r.checkRows("the start")
-	r.shell().Run("yes | jaco audit review pg --backup --sign")
+	r.shell().Run("jaco audit review pg --backup --sign --yes")
 
 	r.switchOver()
 	r.checkRows("a switchover")
@@ -87,7 +87,7 @@ func (r *recipe) follow(section string, placeholders ...string) {
 	r.t.Helper()
 	for _, line := range stage.SectionCommands(r.t, page, section) {
 		line = strings.NewReplacer(placeholders...).Replace(line)
-		r.t.Logf("$ %s\n%s", line, r.shell().Run("yes | { "+line+"; }"))
+		r.t.Logf("$ %s\n%s", line, r.shell().Run(stage.WithYes(line)))
 	}
 }
 
@@ -228,14 +228,14 @@ func (r *recipe) replaceMachine() {
 // restore undoes an accidental deletion.
 func (r *recipe) restore() {
 	saved := r.storedRows()
-	r.shell().Run("yes | jaco audit review pg --backup --sign")
+	r.shell().Run("jaco audit review pg --backup --sign --yes")
 	r.query("DELETE FROM orders WHERE n % 2 = 0")
 	r.query("CREATE TABLE IF NOT EXISTS refunds (n int REFERENCES orders)")
 	r.follow("Restore")
 	if restored := r.storedRows(); !slices.Equal(restored, saved) {
 		r.t.Errorf("the restore has %d rows, want %d", len(restored), len(saved))
 	}
-	if out, code := r.shell().Try("yes | jaco audit review pg/admin --exec 'sh /usr/local/bin/restore' --sign"); code == 0 {
+	if out, code := r.shell().Try("jaco audit review pg/admin --exec 'sh /usr/local/bin/restore' --sign --yes"); code == 0 {
 		r.t.Errorf("the backup was copied a second time:\n%s", out)
 	}
 }
@@ -257,10 +257,10 @@ func (r *recipe) switchOver() {
 func (r *recipe) upgrade() {
 	r.query("INSERT INTO orders VALUES (0) ON CONFLICT DO NOTHING") // no earlier backup has this row
 	saved := r.storedRows()
-	r.shell().Run("yes | " + find(r.t, page, "`(jaco audit review pg --backup.*?)`"))
+	r.shell().Run(find(r.t, page, "`(jaco audit review pg --backup.*?)`") + " --yes")
 	r.copyExample("pg17", "x-jaco-backup:", find(r.t, page, "`(x-jaco-restore: .*?)`")+"\n    x-jaco-backup:")
 	r.follow("Deploy", "/pg/", "/pg17/", " pg ", " pg17 ")
-	r.shell().Run("yes | " + find(r.t, page, "`(jaco audit review pg17/admin.*?)`"))
+	r.shell().Run(find(r.t, page, "`(jaco audit review pg17/admin.*?)`") + " --yes")
 	r.client.use(r.RunningContainer("pg17", "client"))
 	if copied := r.storedRows(); !slices.Equal(copied, saved) {
 		r.t.Errorf("the new cluster has %d rows, want %d", len(copied), len(saved))

@@ -78,7 +78,7 @@ volumes: {data: {}}
 `, stage.PeerImage)})
 	wait := func() string { return a.Any().JacoFails(3, "status", "shop", "--wait", "--timeout", "3m") }
 
-	review := "yes | jaco audit review shop/web --exec=--unknown --sign"
+	review := "jaco audit review shop/web --exec=--unknown --sign --yes"
 	if out, code := a.NewShell(t, a.Any(), a.Alice, a.Repo).Try(review); code != 3 || !strings.Contains(out, "| peer: usage: peer") {
 		t.Errorf("%s: exit code %d\n%s", review, code, out)
 	}
@@ -104,8 +104,8 @@ volumes: {data: {}}
 	}, a.Any())
 	a.Check(a.Repo.SignWith(t.Context(), bob))
 	shell := a.NewShell(t, a.Any(), bob, a.Repo)
-	refusal, _ := shell.Try("yes | jaco audit review shop --sign")
-	wantText(t, refusal, "nothing was signed")
+	refusal, _ := shell.Try("jaco audit review shop --sign --yes")
+	wantText(t, refusal, "A script approves only a command that it names")
 	repeated := regexp.MustCompile(`jaco audit review .*--exec.*--sign`).FindString(refusal)
 	wantText(t, shell.Run(repeated+" --yes"), "-probe 'http://web:8080/healthz'", "exited with code 0")
 	a.Check(a.Repo.SignWith(t.Context(), a.Alice))

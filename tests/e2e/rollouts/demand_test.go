@@ -90,7 +90,7 @@ func TestStagingJobRunsOnDemand(t *testing.T) {
 `, stage.PeerImage)})
 	shell := c.NewShell(t, c.Any(), c.Alice, c.Repo)
 	printed := shell.Run("jaco bootstrap environment add shop staging")
-	shell.Run("yes | " + stage.SignCommand(t, printed))
+	shell.Run(stage.SignCommand(t, printed) + " --yes")
 	shell.Run("jaco status shop@staging --wait")
 	added := time.Now()
 	c.Eventually(3*time.Minute, "a scheduled run in production", func(st *status.Status) (bool, string) {

@@ -96,7 +96,7 @@ func (r registries) pinEndsMixedImages(t *testing.T) {
 	r.wantBuilds(t, "mixed", "2", "2")
 	rig.Must[string](t)(r.Repo.Shell(t.Context(), `sed -i 's/RELEASE: "1"/RELEASE: "2"/' `+stage.Path("mixed")))
 	r.Deploy(map[string]string{"cluster.yaml": "nodes: {}\n"})
-	shell.Run("yes | jaco audit review mixed --rollback --sign")
+	shell.Run("jaco audit review mixed --rollback --sign --yes")
 	r.wantBuilds(t, "mixed", "2", "2")
 	r.Check(r.Repo.Remove("deployments/mixed"))
 	r.Deploy(nil)

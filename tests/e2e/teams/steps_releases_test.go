@@ -99,7 +99,7 @@ func releaseByPullRequest(tm *team) {
 	if branch == "" {
 		tm.t().Fatalf("the command names no branch for a pull request:\n%s", out)
 	}
-	wantText(tm.T, out, "Not allowed to push to protected branch main\n")
+	wantText(tm.T, out, "Not allowed to push to protected branch main")
 	tm.fleet.gitea.Merge(tm.fleet.gitea.OpenPullRequest(branch), string(tm.merges))
 	tm.expectInProduction()
 	tm.fleet.protect(botFiles)

@@ -110,11 +110,13 @@ func (m Member) Containers() []rig.Container {
 // containerLabel is set on every container that JACO manages.
 const containerLabel = "sh.jaco.cluster"
 
-// Obey runs a command line that jaco has printed in a clone, and answers its questions with yes. Any jaco in the
+// Obey runs a command line that jaco has printed in a clone, and adds --yes to its --sign. Any jaco in the
 // line talks to this node. It returns the standard output, and fails the test if the command fails.
 func (m Member) Obey(clone *rig.Repo, line string) string {
 	m.T.Helper()
-	out, err := clone.Shell(m.T.Context(), fmt.Sprintf(`jaco() { %q --socket %q "$@"; }; yes | { %s; }`, rig.Must[string](m.T)(rig.Bin("jaco")), m.Socket, line))
+	jaco := rig.Must[string](m.T)(rig.Bin("jaco"))
+	script := fmt.Sprintf(`jaco() { %q --socket %q "$@"; }; %s`, jaco, m.Socket, WithYes(line))
+	out, err := clone.Shell(m.T.Context(), script)
 	if err != nil {
 		m.T.Fatal(fmt.Sprintf("the printed command does not work: %s\n%v\n%s", line, err, out))
 	}

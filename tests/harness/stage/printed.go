@@ -10,6 +10,7 @@ import (
 
 var (
 	signCommand   = regexp.MustCompile(`jaco audit review \. --sign.*`)
+	signFlag      = regexp.MustCompile(`( --sign)([\s;)]|$)`)
 	stepCommand   = regexp.MustCompile(`(?m)^ {5}((?:git|jaco|ssh-keygen) .*)`)
 	secretCommand = regexp.MustCompile(`jaco bootstrap secret .*`)
 )
@@ -23,6 +24,9 @@ func SignCommand(t rig.TB, out string) string {
 	}
 	return command
 }
+
+// WithYes adds --yes to each --sign in a command line, so that the line needs no terminal.
+func WithYes(line string) string { return signFlag.ReplaceAllString(line, "$1 --yes$2") }
 
 // StepCommands returns the commands of the numbered steps in jaco's output.
 func StepCommands(out string) (commands []string) {
