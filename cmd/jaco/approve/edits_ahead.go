@@ -2,6 +2,7 @@ package approve
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/review"
@@ -148,7 +149,8 @@ func (a *aheadOfPolicy) covers(d *editsDraft) bool {
 func (g *reviewGroup) consequences() []string {
 	lines := slices.Concat(g.restarts(), g.dangers())
 	for _, tag := range g.tags {
-		lines = append(lines, tag.scope+tag.trailers)
+		// The trailers would differ, because they name the policy's commit, whose id changes when it is signed.
+		lines = append(lines, fmt.Sprintf("%s %s %s", tag.scope, tag.change[0], tag.change[1]))
 	}
 	return lines
 }
