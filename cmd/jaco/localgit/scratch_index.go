@@ -64,9 +64,9 @@ func (s *ScratchIndex) copyTo(ctx context.Context, temp string) error {
 }
 
 // AddAll stages the files below some top-level paths as "git add --all" would. Unlike that command, it accepts a path
-// that is missing or ignored.
+// that is missing, ignored, or outside of a sparse checkout.
 func (s *ScratchIndex) AddAll(ctx context.Context, tops []string) error {
-	names, err := s.VisibleFiles(ctx, tops)
+	names, err := s.checkedOutFiles(ctx, tops)
 	if err != nil {
 		return err
 	}
@@ -91,6 +91,19 @@ func (s *ScratchIndex) AddAll(ctx context.Context, tops []string) error {
 func (s *ScratchIndex) VisibleFiles(ctx context.Context, tops []string) (string, error) {
 	return s.Run(ctx, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"},
 		tops...)...)
+}
+
+// checkedOutFiles is like VisibleFiles, but leaves out the files that a sparse checkout omits.
+func (s *ScratchIndex) checkedOutFiles(ctx context.Context, tops []string) (string, error) {
+	args := []string{"ls-files", "-z", "-t", "--cached", "--others", "--exclude-standard", "--"}
+	entries, err := s.Run(ctx, append(args, tops...)...)
+	var names strings.Builder
+	for entry := range strings.SplitSeq(entries, "\x00") {
+		if state, name, found := strings.Cut(entry, " "); found && state != "S" {
+			names.WriteString(name + "\x00")
+		}
+	}
+	return names.String(), err
 }
 
 // gitPath returns the absolute path of a file in the repository's git directory.
