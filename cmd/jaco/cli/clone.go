@@ -62,11 +62,6 @@ func OpenClone(ctx context.Context, global *Flags, dir string) (*Clone, error) {
 	if !errors.Is(err, localgit.ErrNoHead) {
 		return &Clone{Head: head, Dir: dir, fetcher: &global.Fetcher}, err
 	}
-	format, _ := localgit.Output(ctx, dir, "rev-parse", "--show-object-format") // empty outside of a repository
-	if strings.TrimSpace(format) == "sha256" {
-		return nil, WithHint(fmt.Errorf("the repository in %s uses SHA-256, but JACO reads only SHA-1 repositories", dir),
-			"Create the fleet repository with `git init --object-format=sha1`.")
-	}
 	return nil, WithHint(fmt.Errorf("directory %s is not in a git repository, or git is not installed", dir),
 		"Run the command in your clone of the fleet repository, or pass --repo DIRECTORY.")
 }

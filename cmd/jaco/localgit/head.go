@@ -39,7 +39,7 @@ func OpenHead(ctx context.Context, dir string) (*Head, error) {
 	}{{"HEAD^{commit}", &h.Commit}, {"HEAD:./", &h.Tree}} {
 		var err error
 		if *want.to, err = ReadID(ctx, dir, "rev-parse", "--verify", "--quiet", want.what); err != nil {
-			return nil, ErrNoHead
+			return nil, explainMissingHead(ctx, dir)
 		}
 	}
 	h.cmd = command(ctx, dir, "cat-file", "--batch")
@@ -106,4 +106,14 @@ func (h *Head) Object(id signing.Hash) (signing.Object, error) {
 		o.Type = signing.TagObject
 	}
 	return o, nil
+}
+
+// explainMissingHead returns ErrNoHead, unless the repository has hashes that JACO cannot read.
+func explainMissingHead(ctx context.Context, dir string) error {
+	format, _ := Output(ctx, dir, "rev-parse", "--show-object-format") // empty outside of a repository
+	if strings.TrimSpace(format) != "sha256" {
+		return ErrNoHead
+	}
+	return fmt.Errorf("the repository in %s uses SHA-256, but JACO reads only SHA-1 repositories; "+
+		"create the fleet repository with `git init --object-format=sha1`", dir)
 }
