@@ -35,7 +35,7 @@ func (f *fleet) changeSigners(arguments string) {
 	var policy result
 	if hasProposal := f.node.Status().Sync.PendingOf(signing.TrustUnit) != nil; hasProposal {
 		policy = f.try(f.alice, command)
-		f.wantText(policy, "mallory", "Your other edits stay in this clone")
+		f.wantText(policy, "An earlier change on the branch", "Your other edits stay in this clone")
 	} else {
 		policy = f.run(f.alice, "git stash -qu -- . ':!trust.yaml' ':!keys' && "+command+" && git stash pop -q")
 	}

@@ -22,6 +22,9 @@ func (f *fleet) followSteps(edit result, prepare func()) {
 			f.run(f.alice, step)
 			continue
 		}
+		if strings.Contains(step, "--patch") { // with --yes, it refuses untracked files
+			f.run(f.alice, "git add -A")
+		}
 		r := f.signEdits(step, prepare)
 		needsNextStep := i < len(steps)-1 && strings.Contains(r.stderr, "needs the privilege")
 		if r.code != 0 && !needsNextStep {
