@@ -52,7 +52,12 @@ func (p *planner) listedReaders(tree signing.Hash, file string) []string {
 func (p *planner) describeReaders(ctx context.Context, unit, file string, listed, gained []string) {
 	folder, environment := signing.SplitUnitName(p.Environments, unit)
 	own := p.folderRecipients(ctx, folder)
-	p.refuseForeignReader(unit, file, gained, own)
+	if strings.HasPrefix(file, path.Join("deployments", folder, signing.EnvironmentsDir, environment)+"/") {
+		if problem := describeForeignReader(file, p.displayName(unit), gained, own); problem != "" {
+			refusal := Refusal{Unit: unit, Environment: environment, File: file, Reason: reasonRecipient, Message: problem}
+			p.plan.Refused = append(p.plan.Refused, refusal)
+		}
+	}
 	var names, unexpected []string
 	for _, key := range listed {
 		name, isOwn := own[key]
@@ -78,22 +83,16 @@ func (p *planner) describeReaders(ctx context.Context, unit, file string, listed
 	}
 }
 
-// refuseForeignReader refuses a file in env/NAME/ that another environment can decrypt. The parameter names is the result
-// of folderRecipients.
-func (p *planner) refuseForeignReader(unit, file string, gained []string, names map[string]string) {
-	folder, environment := signing.SplitUnitName(p.Environments, unit)
-	if !strings.HasPrefix(file, path.Join("deployments", folder, signing.EnvironmentsDir, environment)+"/") {
-		return
-	}
+// describeForeignReader returns a problem if another deployment than the owner can decrypt a file, and otherwise "". The
+// parameter names is the result of folderRecipients.
+func describeForeignReader(file, owner string, recipients []string, names map[string]string) string {
 	foreign := maps.Clone(names)
-	maps.DeleteFunc(foreign, func(_, name string) bool { return name == p.displayName(unit) })
-	if found := review.FindForeignReader(file, gained, foreign); found != nil {
-		advice := "Delete the file, and set new values with: jaco bootstrap secret " + status.ShellQuote(file)
-		p.plan.Refused = append(p.plan.Refused, Refusal{
-			Unit: unit, Environment: environment, File: file, Reason: reasonRecipient,
-			Message: found.String() + "\n" + advice,
-		})
+	maps.DeleteFunc(foreign, func(_, name string) bool { return name == owner })
+	found := review.FindForeignReader(file, recipients, foreign)
+	if found == nil {
+		return ""
 	}
+	return found.String() + "\nDelete the file, and set new values with: jaco bootstrap secret " + status.ShellQuote(file)
 }
 
 // folderRecipients maps the recipients of a folder's deployments to their names. It is empty if they are unknown, as in

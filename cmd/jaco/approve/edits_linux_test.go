@@ -89,7 +89,7 @@ func TestEditsThatTheClusterWouldRefuseAreNotPushed(t *testing.T) {
 	tip := m.Node.Tip
 	for edit, want := range map[string]string{
 		"echo '    colour: red' >> " + clitest.ShopFile:      "would refuse the change",
-		"echo '    privileged: true' >> " + clitest.ShopFile: "needs privileges",
+		"echo '    privileged: true' >> " + clitest.ShopFile: "needs the privilege privileged",
 		"echo KEY=plain > deployments/shop/a.sops.env":       "not encrypted:\n  deployments/shop/a.sops.env",
 		"echo 'colour: red' >> trust.yaml":                   "would refuse the change",
 	} {
@@ -322,7 +322,7 @@ func TestSecretInAStaleClone(t *testing.T) {
 func TestEditsWithoutANode(t *testing.T) {
 	m := clitest.NewTeam(t, clitest.TeamRules(1))
 	m.As("alice").Sh(editA)
-	wantParts(t, m.Type(signEdits), "shop starts", "Pushed", "No node has answered", "!error")
+	wantParts(t, m.Type(signEdits), "shop starts", "Pushed", "error: the commit is pushed, but no node answers")
 	m.WantWaiting()
 }
 

@@ -136,6 +136,7 @@ func (p *editsPusher) checkOnlyImagesChanged(ctx context.Context) error {
 // the working tree, so that the next change does not include them.
 func (p *editsPusher) pushOwnBranch(ctx context.Context, commit localgit.Commit, id signing.Hash) error {
 	branch := "jaco/" + id.Short()
+	fmt.Fprintf(p.session.out, "The git host refuses a push to %s.\n", p.workspace.branch.Name)
 	if err := p.propose(ctx, id, branch, commit.Parent); err != nil {
 		return err
 	}

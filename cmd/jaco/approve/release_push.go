@@ -136,6 +136,7 @@ func (r *releaser) finishAfterTag(ctx context.Context, d *releaseDraft, key stri
 // approval through a squash merge.
 func (r *releaser) pushPullRequest(ctx context.Context, d *releaseDraft, commit signing.Hash) error {
 	branch := fmt.Sprintf("release/%s-%s-%s", r.promotion.Folder, r.promotion.To, commit.Short())
+	fmt.Fprintf(r.out, "The git host refuses a push to %s.\n", d.branch.Name)
 	tags, err := r.signTag(ctx, d, commit)
 	if err != nil {
 		return err

@@ -63,9 +63,11 @@ func (f *PatchFlags) prepare(cmd *cobra.Command, dir string) error {
 	return f.signing.UpdateClone(cmd.Context(), dir)
 }
 
-// sign writes a patch to the clone, and signs the clone's edits.
-func (f *PatchFlags) sign(tree *patchTree, subject string) error {
-	if err := cli.WriteChanges(tree.dir, tree.changes()); err != nil {
+// sign writes a checked patch to the clone, and signs the clone's edits.
+func (f *PatchFlags) sign(ctx context.Context, tree *patchTree, subject string) error {
+	clone := worktree.Tree{Dir: tree.dir, Files: tree.original}
+	edit := worktree.Edit{Changes: tree.changes(), Allows: func(worktree.Effect) bool { return true }}
+	if _, err := clone.Apply(ctx, edit); err != nil {
 		return err
 	}
 	return f.signing.SignEdits(tree.dir, subject)
@@ -446,7 +448,7 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	}
 	if j.flags.signing.Sign {
 		printSteps(notes, steps)
-		return j.flags.sign(j.tree, subject)
+		return j.flags.sign(ctx, j.tree, subject)
 	}
 	if _, err := out.Write(j.tree.diff(ctx)); err != nil {
 		return err

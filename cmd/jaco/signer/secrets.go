@@ -96,7 +96,12 @@ func openSecretsEdit(ctx context.Context, policy *policyEdit) (*secretsEdit, err
 		if _, ok := sops.FormatOf(name); !ok {
 			continue
 		}
-		if info, err := os.Lstat(filepath.Join(tree.Dir, name)); err != nil || !info.Mode().IsRegular() {
+		info, err := os.Lstat(filepath.Join(tree.Dir, name))
+		if _, unreadable := tree.ReadFile(name); err != nil && unreadable == nil {
+			return nil, policyedit.Refuse("this sparse checkout omits the encrypted file "+terminal.Sanitize(name),
+				"To check out all files, run: git sparse-checkout disable")
+		}
+		if err != nil || !info.Mode().IsRegular() {
 			continue
 		}
 		if path.Base(name) == readers.ConfigFile {
