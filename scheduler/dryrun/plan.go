@@ -40,6 +40,10 @@ type Plan struct {
 	Volumes     []Volume     `json:"volumes"`
 	// DataWaits lists the verdicts because of which deployments would not start.
 	DataWaits []DataWait `json:"data_waits,omitempty"`
+	// Held lists the deployments whose previous revision would keep running, also for the sake of another deployment.
+	Held []string `json:"held,omitempty"`
+	// WaitingRemovals lists the deployments that would keep running until a root signer confirms a mass deletion.
+	WaitingRemovals []WaitingRemoval `json:"waiting_removals,omitempty"`
 	// Secrets lists the encrypted files that are new or gain a reader.
 	Secrets []SecretReaders `json:"secrets,omitempty"`
 	// HiddenWrites lists the writes that services will no longer see.
@@ -49,6 +53,12 @@ type Plan struct {
 	Warnings []string `json:"warnings"`
 	// WarningDetails lists the same warnings with their codes. Warn adds to both lists.
 	WarningDetails []status.Warning `json:"warning_details,omitempty"`
+}
+
+// WaitingRemoval is the removal of a deployment that needs a confirmation.
+type WaitingRemoval struct {
+	Deployment string   `json:"deployment"`
+	Eligible   []string `json:"eligible"` // the signers who can confirm it
 }
 
 // Refusal is one reason why a change would be refused.

@@ -21,8 +21,10 @@ type unitPlan struct {
 	refusals []dryrun.Refusal
 	isHeld   bool // the revision waits for a decision about its data
 	// isQuiet is set if an existing deployment changes none of its services.
-	isQuiet  bool
-	restarts []string // sentences about the services that stop or restart
+	isQuiet bool
+	// confirmers names the signers who can confirm the removal, if it is part of a mass deletion.
+	confirmers string
+	restarts   []string // sentences about the services that stop or restart
 }
 
 func newUnitPlan(plan *dryrun.Plan, unit string) (p unitPlan) {
@@ -35,6 +37,12 @@ func newUnitPlan(plan *dryrun.Plan, unit string) (p unitPlan) {
 		}
 	}
 	p.isHeld = !plan.Offline && slices.ContainsFunc(plan.DataWaits, func(w dryrun.DataWait) bool { return w.Deployment == unit })
+	p.isHeld = p.isHeld || slices.Contains(plan.Held, unit)
+	for _, removal := range plan.WaitingRemovals {
+		if removal.Deployment == unit {
+			p.confirmers = signing.AwaitedSigners(1, removal.Eligible)
+		}
+	}
 	var changes []dryrun.ServiceChange
 	for _, d := range plan.Deployments {
 		if d.Name == unit {
@@ -53,6 +61,9 @@ func (p unitPlan) apply(o review.Outcome) review.Outcome {
 	case len(p.refusals) > 0 && o.State != review.Unknown && o.State != review.Unchanged:
 		o.State = review.Refused
 		o.Reason = strings.Join(strings.Fields(p.refusals[0].String()), " ")
+	case p.confirmers != "":
+		o.Notes = append(slices.Clone(o.Notes), "This is a mass deletion, so nothing stops until "+p.confirmers+
+			" confirms it. After the push, `jaco status sync` shows the command.")
 	case starts && p.isHeld:
 		o.Effect = "is held, but approved"
 	case starts && p.isQuiet:

@@ -51,7 +51,11 @@ func (g *reviewGroup) restarts() (lines []string) {
 		}
 	}
 	for _, sentence := range sentences {
-		lines = append(lines, "In "+strings.Join(scopes[sentence], ", ")+", "+sentence+".")
+		names := strings.Join(scopes[sentence], ", ")
+		if others, last, isList := strings.CutLast(names, ", "); isList { // a list of services follows
+			names = others + " and " + last
+		}
+		lines = append(lines, "In "+names+", "+sentence+".")
 	}
 	return lines
 }
