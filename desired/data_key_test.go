@@ -7,7 +7,8 @@ import (
 
 // withNewDataKey returns a result of encryptedEnv as SOPS writes it after a rotation: each value keeps its nonce.
 func withNewDataKey(file string) string {
-	return strings.NewReplacer("data:one,", "data:new,", "tag:AA==", "tag:BB==", "sops_mac=", "sops_mac=new").Replace(file)
+	rotation := strings.NewReplacer("data:one,", "data:new,", "tag:AA==", "tag:BB==", "sops_mac=", "sops_mac=new")
+	return rotation.Replace(file)
 }
 
 func TestNewDataKeyChangesNoSpec(t *testing.T) {

@@ -10,12 +10,14 @@ func TestInvalidValueNamesItsUnsetVariable(t *testing.T) {
 		"services:\n  web:\n    image: web:1\n    volumes: [\"${UPLOADS}:/data\"]\n": "variable UPLOADS is not set",
 		"services:\n  web:\n    image: web:${TAG}\n":                                 "variable TAG is not set",
 	} {
-		if _, err := compileUngated(files("compose.yaml", compose)); err == nil || !strings.Contains(err.Error(), want) {
+		_, err := compileUngated(files("compose.yaml", compose))
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v for:\n%s", want, err, compose)
 		}
 	}
 	const unrelated = "services:\n  web:\n    image: web:1\n    environment: {A: $UNSET}\n    colour: red\n"
-	if _, err := compileUngated(files("compose.yaml", unrelated)); err == nil || strings.Contains(err.Error(), "UNSET") {
+	_, err := compileUngated(files("compose.yaml", unrelated))
+	if err == nil || strings.Contains(err.Error(), "UNSET") {
 		t.Errorf("the error of another line is %v", err)
 	}
 }

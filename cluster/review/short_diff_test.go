@@ -31,7 +31,8 @@ var shortDiffCases = map[string]struct{ file, before, old, new, want string }{
 	},
 	"two services": {
 		"compose.yaml", shortDiffCompose, ":1", ":2",
-		"@@ services: web:\n-    image: web:1\n+    image: web:2\n@@ services: db:\n-    image: db:1\n+    image: db:2\n",
+		"@@ services: web:\n-    image: web:1\n+    image: web:2\n" +
+			"@@ services: db:\n-    image: db:1\n+    image: db:2\n",
 	},
 	"script": {
 		"compose.yaml", shortDiffCompose, " serve", " stop",
@@ -75,8 +76,8 @@ func FuzzShortDiff(f *testing.F) {
 	f.Add([]byte("\n"), []byte("a\r\n  b\r\n"))
 	f.Add([]byte("@@ -9,1 +9,1 @@\n - a\n"), []byte("@@ -9,1 +9,1 @@\n - b\n\\ x"))
 	changedLines := func(diff string) []string {
-		isChanged := func(line string) bool { return line[0] == '+' || line[0] == '-' }
-		return slices.DeleteFunc(slices.Collect(strings.Lines(diff)), func(line string) bool { return !isChanged(line) })
+		isUnchanged := func(line string) bool { return line[0] != '+' && line[0] != '-' }
+		return slices.DeleteFunc(slices.Collect(strings.Lines(diff)), isUnchanged)
 	}
 	f.Fuzz(func(t *testing.T, before, after []byte) {
 		full := hunks(before, after)

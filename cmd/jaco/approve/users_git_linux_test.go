@@ -196,7 +196,8 @@ func TestSigningInASparseCheckout(t *testing.T) {
 	check(t, m.Write(map[string]string{"deployments/blog/compose.yaml": webOnly}))
 	wantParts(t, m.Type(signEdits), "blog  Synced", "!error")
 
-	writeScript(t, filepath.Join(m.Dir, ".git", "hooks", "pre-commit"), "! git diff --cached --name-only | grep -v shop")
+	const onlyShop = "! git diff --cached --name-only | grep -v shop"
+	writeScript(t, filepath.Join(m.Dir, ".git", "hooks", "pre-commit"), onlyShop)
 	m.As("alice").Sh("git sparse-checkout set deployments/shop && test ! -e keys && " + editA)
 	wantParts(t, m.Run("", "status plan"), "shop", "!blog", "!error")
 	wantParts(t, m.Type(signEdits), "to main", "!blog", "!error")

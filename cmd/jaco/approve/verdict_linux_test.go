@@ -117,8 +117,9 @@ func TestRemovalOfAColleagueTakesOneQuestionEach(t *testing.T) {
 	t.Setenv("SOPS_AGE_SSH_PRIVATE_KEY_FILE", m.Keys["root"].Private)
 	const file = "deployments/shop/pw.sops.txt"
 	m.SetSecret("same", file)
+	const database = "services:\n  db: {image: \"db:1\", secrets: [pw]}\nsecrets: {pw: {file: pw.sops.txt}}\n"
 	check(t, m.Write(map[string]string{
-		clitest.ShopFile:                "services:\n  db: {image: \"db:1\", secrets: [pw]}\nsecrets: {pw: {file: pw.sops.txt}}\n",
+		clitest.ShopFile:                database,
 		"deployments/docs/compose.yaml": webOnly,
 	}))
 	m.PushAll("root")
