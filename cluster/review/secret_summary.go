@@ -2,6 +2,7 @@ package review
 
 import (
 	"bytes"
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,8 +12,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// summarizeSecret returns File.Summary for two versions of a file. A version without data does not exist.
-func summarizeSecret(name string, oldData, newData []byte, trust *signing.Trust) string {
+// summarizeSecret returns File.Summary for two versions of a file. A version without data does not exist. The
+// former policy, which may be nil, names only removed readers.
+func summarizeSecret(name string, oldData, newData []byte, trust, former *signing.Trust) string {
 	before := parseRegular(name, oldData)
 	after := parseRegular(name, newData)
 	if before == nil || after == nil {
@@ -32,11 +34,11 @@ func summarizeSecret(name string, oldData, newData []byte, trust *signing.Trust)
 		parts = append(parts, "values: "+values)
 	}
 	if gained := onlyIn(after, before); len(gained) > 0 {
-		parts = append(parts, "new readers: "+readerNames(gained, trust, "the UNKNOWN key "))
+		parts = append(parts, "new readers: "+readerNames(gained, "the UNKNOWN key ", trust, nil))
 	}
-	if lost := onlyIn(before, after); len(lost) > 0 {
+	if lost := onlyIn(before, after); len(lost) > 0 && len(newData) > 0 {
 		// A removed colleague has already left the policy, and is no cause for alarm.
-		parts = append(parts, "removed readers: "+readerNames(lost, trust, "the key "))
+		parts = append(parts, "removed readers: "+readerNames(lost, "the key ", trust, former))
 	}
 	return strings.Join(parts, "; ")
 }
@@ -68,11 +70,12 @@ func commonKeys(a, b *sops.File) []string {
 	return slices.DeleteFunc(a.Keys(), func(key string) bool { return others[key] == "" })
 }
 
-// readerNames lists the signers who have the keys under the policy in force, followed by the other keys in full.
-func readerNames(keys []string, trust *signing.Trust, unknownPrefix string) string {
+// readerNames lists the signers who have the keys under the policy in force, or else under the former policy, which
+// may be nil. The other keys follow in full.
+func readerNames(keys []string, unknownPrefix string, trust, former *signing.Trust) string {
 	var names, unknown []string
 	for _, key := range keys {
-		if signer := readers.Owner(trust, key); signer != nil {
+		if signer := cmp.Or(readers.Owner(trust, key), readers.Owner(former, key)); signer != nil {
 			names = append(names, signer.Name)
 		} else {
 			unknown = append(unknown, unknownPrefix+key)

@@ -63,7 +63,7 @@ func (v secretVersions) withReaders(file string, recipients ...string) string {
 
 func (v secretVersions) want(before, after, summary string) {
 	v.t.Helper()
-	if got := summarizeSecret(v.name, []byte(before), []byte(after), aliceIs); got != summary {
+	if got := summarizeSecret(v.name, []byte(before), []byte(after), aliceIs, nil); got != summary {
 		v.t.Errorf("%s: the summary is %q, want %q, for:\n%s", v.name, got, summary, after)
 	}
 }
@@ -75,7 +75,7 @@ func TestSecretSummary(t *testing.T) {
 		file := v.withValues("", values, aliceKey)
 		shared := v.withReaders(file, aliceKey, shopKey)
 		v.want("", file, "values: added A, B and C; new readers: alice")
-		v.want(file, "", "values: removed A, B and C; removed readers: alice")
+		v.want(file, "", "values: removed A, B and C")
 		v.want(file, shared, "new readers: the UNKNOWN key "+shopKey)
 		v.want(shared, file, "removed readers: the key "+shopKey)
 		v.want(

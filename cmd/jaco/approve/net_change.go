@@ -44,10 +44,10 @@ func (r *clusterReviewer) netChange(ctx context.Context, d *status.Deployment, b
 			net.Changes = append(net.Changes, c)
 		}
 	}
-	section.notes = []string{fmt.Sprintf("The deployment runs %s, because a later change waits, was refused or rolled back, or is still rolling out. "+
-		"This is what changes on the cluster.", terminal.ShortID(d.Revision))}
+	running := terminal.ShortID(d.Revision)
+	section.notes = []string{"The deployment runs " + running + ". This is what changes on the cluster."}
 	if d.RollbackHold {
-		section.notes = append(section.notes, "This change ends the requested rollback if a person signs it. If only bots sign it, it is not deployed.")
+		section.notes = append(section.notes, "This change ends the requested rollback if a person signs it.")
 	} else if d.Outcome.State == status.OutcomeWithdrawn {
 		section.notes = append(section.notes, "This change ends the requested rollback.")
 	}

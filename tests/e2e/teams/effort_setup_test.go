@@ -174,7 +174,7 @@ func requireReviews(tr *trial) {
 	if st := tr.Member(0).Status(); len(st.Sync.Outdated) != 2 {
 		tr.t().Fatalf("want both deployments to need a second approval:\n%s", tr.Member(0).Jaco("status"))
 	}
-	wantText(tr.T, tr.bob.enter(signWaiting), "\n  until that is resolved, the next release cannot be rolled back")
+	wantText(tr.T, tr.bob.enter(signWaiting), "approved again")
 	checkUntouched()
 }
 

@@ -14,19 +14,13 @@ import (
 
 //rig:program database ./tests/e2e/data/database
 
-// The most command lines that the routine tasks may take. Release 0.7.0 took 126 and 31.
-const (
-	teamCommandLimit  = 60
-	aloneCommandLimit = 16
-)
-
 // TestEffortOfATeam counts the command lines of four people who require two approvals. Every line that a person types
 // counts once, including waits, checks, clones and the handling of keys. File edits, pipeline runs, chat messages and
 // the forge's buttons do not count.
 func TestEffortOfATeam(t *testing.T) {
 	stage.Full(t)
 	t.Parallel()
-	newTrial(t).measure(teamCommandLimit, []task{
+	newTrial(t).measure(effort{commands: 57, questions: 30, reviewLines: 1000}, []task{
 		{"create-and-connect", createAndConnect},
 		{"first-deployment", deployFirst},
 		{"three-colleagues", addThreeColleagues},
@@ -49,7 +43,7 @@ func TestEffortOfATeam(t *testing.T) {
 func TestEffortAlone(t *testing.T) {
 	stage.Full(t)
 	t.Parallel()
-	newTrial(t).measure(aloneCommandLimit, []task{
+	newTrial(t).measure(effort{commands: 16, questions: 9, reviewLines: 250}, []task{
 		{"create-and-connect", createAndConnect},
 		{"first-deployment", deployFirst},
 		{"backups", setUpBackups},
@@ -73,6 +67,7 @@ type effort struct {
 	questions   int // that end with [y/N]
 	values      int // hidden prompts
 	reviewLines int // the whole output of the commands that ask a question
+	waitLines   int // the part of reviewLines that reports progress, which depends on the machine's speed
 	lines       int // the output of all commands
 }
 
@@ -81,6 +76,7 @@ func (e *effort) add(other effort) {
 	e.questions += other.questions
 	e.values += other.values
 	e.reviewLines += other.reviewLines
+	e.waitLines += other.waitLines
 	e.lines += other.lines
 }
 
@@ -139,12 +135,13 @@ func (tr *trial) count(d *dialog) {
 	cost := effort{commands: 1, questions: d.questions, values: d.values, lines: bytes.Count(d.screen, []byte("\n"))}
 	if d.questions > 0 {
 		cost.reviewLines = cost.lines
+		cost.waitLines = bytes.Count(d.screen, []byte("\nWaiting for "))
 	}
 	tr.spent.add(cost)
 }
 
 // measure runs the tasks as subtests, and logs their effort. It stops at the first failure.
-func (tr *trial) measure(commandLimit int, tasks []task) {
+func (tr *trial) measure(limit effort, tasks []task) {
 	var total effort
 	rows := "TASK\tCOMMAND LINES\tQUESTIONS\tSECRET PROMPTS\tLINES OF REVIEWS\tALL OUTPUT\n"
 	for _, task := range tasks {
@@ -165,7 +162,13 @@ func (tr *trial) measure(commandLimit int, tasks []task) {
 	fmt.Fprint(columns, rows, total.row("total"))
 	tr.Check(columns.Flush())
 	tr.t().Logf("effort:\n%s", &table)
-	if total.commands > commandLimit {
-		tr.t().Errorf("the tasks took %d command lines, want at most %d", total.commands, commandLimit)
+	if total.commands > limit.commands {
+		tr.t().Errorf("the tasks took %d command lines, want at most %d", total.commands, limit.commands)
+	}
+	if total.questions > limit.questions {
+		tr.t().Errorf("the tasks asked %d questions, want at most %d", total.questions, limit.questions)
+	}
+	if lines := total.reviewLines - total.waitLines; lines > limit.reviewLines {
+		tr.t().Errorf("the reviews had %d lines without their progress, want at most %d", lines, limit.reviewLines)
 	}
 }
