@@ -36,8 +36,8 @@ func (f File) changedLines() []string {
 	return slices.DeleteFunc(slices.Collect(strings.Lines(f.Diff)), isContext)
 }
 
-// diffFile compares two versions of a file line by line, even if the file is binary.
-func diffFile(src signing.Source, change signing.FileChange, trust *signing.Trust) (File, error) {
+// diffFile compares two versions of a file line by line, even if the file is binary. The former policy may be nil.
+func diffFile(src signing.Source, change signing.FileChange, trust, former *signing.Trust) (File, error) {
 	file := File{Path: Printable(change.Path), Note: describeModes(change)}
 	before, errBefore := readFile(src, change.Old)
 	after, errAfter := readFile(src, change.New)
@@ -47,7 +47,7 @@ func diffFile(src signing.Source, change signing.FileChange, trust *signing.Trus
 	file.setDiffs(change.Path, before, after)
 	isEmpty := func(v signing.FileVersion, data []byte) bool { return !v.Content.IsZero() && len(data) == 0 }
 	if !isEmpty(change.Old, before) && !isEmpty(change.New, after) {
-		file.Summary = summarizeSecret(change.Path, before, after, trust)
+		file.Summary = summarizeSecret(change.Path, before, after, trust, former)
 	}
 	return file, nil
 }
@@ -149,5 +149,5 @@ func Printable(line string) string {
 
 // DiffFile returns the review of a file that belongs to no unit.
 func DiffFile(src signing.Source, change signing.FileChange, trust *signing.Trust) (File, error) {
-	return diffFile(src, change, trust)
+	return diffFile(src, change, trust, nil)
 }

@@ -8,20 +8,20 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// missingProtections lists the open routes of other environments to the paths that a change of production protects.
-func missingProtections(c *signing.Comparison, trust *signing.Trust, before, after *desired.Deployment) (list []string) {
+// addOpenRoutes adds the open routes of other environments to the paths that a change of production protects.
+func (r *Review) addOpenRoutes(c *signing.Comparison, trust *signing.Trust, before, after *desired.Deployment) {
 	if reflect.DeepEqual(before.Routes, after.Routes) {
-		return nil
+		return
 	}
 	oldProduction := desired.Production{Deployment: before}
 	production := desired.Production{Deployment: after}
 	for _, d := range furtherEnvironments(c, trust) {
-		for _, r := range production.AddRisksTo(d).Risks.AddedTo(oldProduction.AddRisksTo(d)) {
-			list = append(list, fmt.Sprintf("in %s, %s; repeat `auth` and `allow` in %s, or write `auth: none` there",
-				d.Reference(), r.Problem.Message, r.Problem.File))
+		for _, risk := range production.AddRisksTo(d).Risks.AddedTo(oldProduction.AddRisksTo(d)) {
+			const format = "in %s, %s; repeat `auth` and `allow` in %s, or write `auth: none` there"
+			r.Dangers = append(r.Dangers, fmt.Sprintf(format, d.Reference(), risk.Problem.Message, risk.Problem.File))
+			r.OpenRoutes = append(r.OpenRoutes, risk.Problem.Message)
 		}
 	}
-	return list
 }
 
 // furtherEnvironments returns the other valid deployments of a comparison's folder at its head. The result is empty

@@ -25,6 +25,8 @@ type Review struct {
 	Head signing.Hash `json:"head"`
 	// Dangers lists the changes that open access or replace data.
 	Dangers []string `json:"dangers"`
+	// OpenRoutes holds the problem of each danger that concerns an open route of another environment.
+	OpenRoutes []string `json:"-"`
 	// Summary describes the changes of signers and encrypted files in sentences.
 	Summary []string `json:"summary,omitempty"`
 	// Commits lists the commits that made the change, oldest first. It lacks some if MoreCommits is set.
@@ -114,8 +116,12 @@ func OfMerge(proposed, merged *signing.Comparison, branchWaits bool, trust *sign
 }
 
 func (r *Review) addContent(c *signing.Comparison, trust *signing.Trust) error {
+	var former *signing.Trust
+	if slices.ContainsFunc(c.Files, isSOPSChange) {
+		former, _ = signing.LoadTrust(c.Source, c.Base) // nil if it is invalid
+	}
 	for _, change := range c.Files {
-		file, err := diffFile(c.Source, change, trust)
+		file, err := diffFile(c.Source, change, trust, former)
 		if err != nil {
 			return err
 		}
@@ -214,7 +220,7 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison, trust *signing.Trus
 	r.Dangers = append(r.Dangers, dangers(before, after)...)
 	if before != nil && after != nil {
 		r.addCancelledEdits(c)
-		r.Dangers = append(r.Dangers, missingProtections(c, trust, before, after)...)
+		r.addOpenRoutes(c, trust, before, after)
 	}
 	r.setChanges(before, after)
 	// A signer with fewer rights may have written a file while nothing used it.
@@ -222,7 +228,7 @@ func (r *Review) addDeploymentChanges(c *signing.Comparison, trust *signing.Trus
 		file := folderOf(c) + "/" + name
 		if _, used := oldFiles.read[name]; !used && !slices.ContainsFunc(c.Files, func(f signing.FileChange) bool { return f.Path == file }) {
 			shown := File{Path: Printable(file), Note: "unchanged, but used for the first time"}
-			shown.Summary = summarizeSecret(file, nil, newFiles.read[name], trust)
+			shown.Summary = summarizeSecret(file, nil, newFiles.read[name], trust, nil)
 			shown.setDiffs(file, nil, newFiles.read[name])
 			r.Files = append(r.Files, shown)
 		}

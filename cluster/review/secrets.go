@@ -46,6 +46,11 @@ func (r *Review) addSecretsSummary(c *signing.Comparison, trust *signing.Trust) 
 	r.Summary = slices.Concat(r.Summary, accessSentences(gained, "can now read"), accessSentences(lost, "can no longer read"), values)
 }
 
+func isSOPSChange(change signing.FileChange) bool {
+	_, isSOPS := sops.FormatOf(change.Path)
+	return isSOPS
+}
+
 // parseEncrypted returns nil unless the version exists and is a SOPS file.
 func parseEncrypted(src signing.Source, name string, version signing.FileVersion) *sops.File {
 	if _, ok := sops.FormatOf(name); !ok {

@@ -61,9 +61,7 @@ func RenderOutcomes(out io.Writer, outcomes []review.Outcome, problemPrefix stri
 	var distinct []review.Outcome
 	var names [][]string
 	for _, o := range outcomes {
-		name := o.Name
-		o.Name = ""
-		text := strings.Join(outcomeLines(o, problemPrefix, isWide), "\n")
+		text := strings.Join(outcomeLines(o, nil, problemPrefix, isWide), "\n")
 		at := slices.Index(texts, text)
 		if at < 0 {
 			at = len(texts)
@@ -71,23 +69,20 @@ func RenderOutcomes(out io.Writer, outcomes []review.Outcome, problemPrefix stri
 			distinct = append(distinct, o)
 			names = append(names, nil)
 		}
-		names[at] = append(names[at], name)
+		names[at] = append(names[at], o.Name)
 	}
 	for i, o := range distinct {
-		if o.Name = strings.Join(names[i], ", "); len(names[i]) > 1 {
-			o.Name = "each of " + o.Name
-		}
 		indent := "  "
-		for _, line := range outcomeLines(o, problemPrefix, isWide) {
+		for _, line := range outcomeLines(o, names[i], problemPrefix, isWide) {
 			fmt.Fprintln(out, wrapLine(out, indent, line))
 			indent = "    "
 		}
 	}
 }
 
-// outcomeLines returns the summary of an outcome, followed by its details.
-func outcomeLines(o review.Outcome, problemPrefix string, isWide bool) []string {
-	lines := []string{o.Summary()}
+// outcomeLines returns the summary of an outcome for the named units, followed by its details.
+func outcomeLines(o review.Outcome, names []string, problemPrefix string, isWide bool) []string {
+	lines := []string{o.SummaryFor(names...)}
 	if isWide && o.State == review.Waits && o.Awaited != "" {
 		lines = append(lines, o.Reason)
 	}

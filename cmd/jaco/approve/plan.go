@@ -60,7 +60,16 @@ func (p planner) addPlans(ctx context.Context, groups []reviewGroup) {
 			tag.plan = newUnitPlan(plans[key], unit)
 			g.addPlanWarnings(plans[key], tag.scope)
 		}
+		g.warnings = slices.DeleteFunc(g.warnings, g.repeatsOpenRoute)
 	}
+}
+
+// repeatsOpenRoute reports whether a warning of the plan is about an open route that a section lists as a danger.
+func (g *reviewGroup) repeatsOpenRoute(warning string) bool {
+	isRepeated := func(problem string) bool { return strings.HasPrefix(warning, problem) }
+	return slices.ContainsFunc(g.sections, func(s reviewSection) bool {
+		return slices.ContainsFunc(s.OpenRoutes, isRepeated)
+	})
 }
 
 // isPlanned reports whether a tag approves a change of a deployment or of the cluster's settings.

@@ -62,7 +62,7 @@ func (s *reviewSession) present(ctx context.Context, groups []reviewGroup) (push
 func (s *reviewSession) offer(g reviewGroup) []reviewTag {
 	if refusal := cmp.Or(g.foreignReader(), g.refusal("You cannot approve "+scopesOf(g.tags))); refusal != nil {
 		if !s.sign {
-			renderReview(s.out, s.isWide(), g.sections...)
+			s.show(reviewGroup{sections: g.sections}, "")
 		}
 		terminal.Println(s.out, refusal.Error(), "")
 		return nil

@@ -96,7 +96,12 @@ func (p setPrinter) commitLines(r reviewSection) (lines []string) {
 		lines = append(lines, "(earlier commits are not listed, but the diff includes them)")
 	}
 	for _, c := range r.Commits {
-		lines = append(lines, fmt.Sprintf("%s  %s  %s", c.ID.Short(), cmp.Or(c.Signer, "NOT SIGNED ("+c.Problem+")"), c.Subject))
+		problem := c.Problem
+		if !p.isWide { // further sentences are advice
+			problem, _, _ = strings.Cut(problem, ". ")
+		}
+		signer := cmp.Or(c.Signer, "NOT SIGNED ("+problem+")")
+		lines = append(lines, fmt.Sprintf("%s  %s  %s", c.ID.Short(), signer, c.Subject))
 	}
 	return lines
 }

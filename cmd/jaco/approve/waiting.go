@@ -242,6 +242,7 @@ func (b *inbox) reviewReleases(ctx context.Context, client *rpc.Client, r *clust
 		release, _ := s.releaseForReviewer(ctx, client, r, proposed)
 		if release == nil {
 			terminal.Println(s.out, describeRelease(r, proposed), "  ")
+			b.wasListed = true
 			continue
 		}
 		b.wasOffered = true

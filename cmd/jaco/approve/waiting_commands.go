@@ -38,7 +38,11 @@ func waitingCommands(st *status.Status, unit string) (all []waitingCommand) {
 				continue // nodes reject this command
 			}
 			p := commandRequest(parts[1]+"/"+parts[2], command, a.Revision)
-			p.notes = append(p.notes, "The tag "+a.Tag+" requests it, and "+a.Reason+".")
+			origin := "The tag " + a.Tag + " requests it"
+			if a.Reason != "" {
+				origin += ", and " + a.Reason
+			}
+			p.notes = append(p.notes, origin+".")
 			p.tag.name = fmt.Sprint(a.Tag, signing.ApprovalSeparator, tagNumber())
 			all = append(all, waitingCommand{
 				unit: st.Deployments[i].Name, signers: a.Signers, eligible: a.Eligible,
@@ -64,13 +68,13 @@ func findWaitingCommand(st *status.Status, unit string, q *request) *waitingComm
 	return nil
 }
 
-// commandLine returns the command line that approves only this command.
+// commandLine returns the command line with which a script approves only this command.
 func (c *waitingCommand) commandLine() string {
 	line := "jaco audit review " + status.ShellQuote(c.deployment+"/"+c.service) + " --exec " + status.ShellQuote(c.command.Line)
 	if c.command.Timeout != signing.DefaultCommandTimeout {
 		line += " --timeout " + c.command.Timeout.String()
 	}
-	return line + " --sign"
+	return line + " --sign --yes"
 }
 
 // listCommands shows waiting commands that the command line has not named. Only a person at a terminal can approve

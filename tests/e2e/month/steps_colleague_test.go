@@ -39,7 +39,7 @@ func addAndRemoveColleague(m *month) {
 	own, _, _ := strings.Cut(removed, "These stay valid too")
 	m.runPrinted(m.alice, own, "jaco bootstrap token --revoke ")
 	m.signAsPrinted(removed)
-	m.wantText(m.approveEverything(m.bob), "removed readers: ")
+	m.wantText(m.approveEverything(m.bob), "removed readers: carol")
 	m.shop.waitUntilServed()
 	m.Eventually(waitTimeout, "no approval and no token of carol to be in use", func(st *status.Status) (bool, string) {
 		for _, token := range st.Tokens {
