@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
@@ -23,14 +24,18 @@ func newRoutesTeam(t *testing.T, production, staging string) *clitest.Team {
 	return m
 }
 
-// reportRefused makes the node report a deployment as invalid, with an earlier commit as its accepted revision.
-func reportRefused(m *clitest.Team, name, accepted string) {
+// reportRefused makes the node report a deployment as invalid, with its revision at an earlier position as the
+// accepted revision.
+func reportRefused(m *clitest.Team, name string, accepted signing.Position) {
+	target, err := accepted.Commit.MarshalText()
+	check(m.T, err)
 	m.Node.Mu.Lock()
 	defer m.Node.Mu.Unlock()
+	m.Node.Accepted = map[string]signing.Unit{name: accepted.Units[name]}
 	m.Node.Adjust = func(d *status.Deployment) {
 		if d.Name == name {
 			d.Sync = status.AxisInvalid
-			d.Target = accepted
+			d.Target = string(target)
 		}
 	}
 }
@@ -64,16 +69,16 @@ func TestEditsThatAddARiskAreNotPushed(t *testing.T) {
 
 func TestRisksAreComparedWithTheAcceptedRevision(t *testing.T) {
 	m := newRoutesTeam(t, officeShopRoute, "routes: []\n")
-	withoutRisk := m.Node.At.Commit.String()
+	withoutRisk := m.Node.At
 	m.Sh(addOpenDomain)
 	m.PushAll("alice")
 	m.Sh(editA)
 	wantParts(t, m.Type(signEdits), "Pushed", "!error")
 
 	m.Sh("sed -i s/b0/b1/ " + clitest.ShopFile)
-	for _, accepted := range []string{withoutRisk, ""} {
+	for _, accepted := range []signing.Position{withoutRisk, {}} {
 		reportRefused(m, "shop", accepted)
-		wantParts(t, m.Run("", signEdits+" --yes"), riskRefusal, "route www.shop.test/ is open", "!Pushed")
+		wantParts(t, m.Type(signEdits), riskRefusal, "route www.shop.test/ is open", "!Pushed")
 	}
 }
 
@@ -88,13 +93,13 @@ func TestRenamedDeploymentKeepsItsRisks(t *testing.T) {
 func TestProductionsNewProtectionNamesTheOpenEnvironments(t *testing.T) {
 	const danger = "in shop@staging, route b.test/ is open, but reaches web:80/, which route shop.test/ of shop@prod"
 	m := newRoutesTeam(t, openShopRoute, "preview: true\nroutes: [{domain: b.test, service: web, port: 80}]\n")
-	withFreePreview := m.Node.At.Commit.String()
+	withFreePreview := m.Node.At
 	check(t, m.Write(map[string]string{productionRoutes: officeShopRoute}))
-	wantParts(t, m.Run("", "audit review ."), "Dangerous changes:", danger)
+	clitest.WantOnce(t, m.Run("", "audit review ."), "! shop@prod: "+danger, "is open")
 	wantParts(t, m.Type(signEdits), "Pushed", "!error")
 
 	m.Sh("echo JACO_PREVIEW=7-1 >> " + shopFolder + "env/staging/images.env")
-	wantParts(t, m.Run("", signEdits+" --yes"), riskRefusal, "route b.test/ is open")
+	wantParts(t, m.Type(signEdits), riskRefusal, "route b.test/ is open")
 
 	m.PushAll("alice")
 	reportRefused(m, "shop--staging", withFreePreview)

@@ -42,7 +42,7 @@ func TestReviewRefusesStaleTag(t *testing.T) {
 		m.As("bot").Edit(clitest.ShopImages, "s/1/2/").Push()
 		for _, base := range []string{"origin/main", fork} {
 			wantParts(t, checkPullRequest(m, "--base "+base), "after a squash merge into origin/main",
-				"shop waits: deployments/shop/compose.yaml: 0 of 1 approvals",
+				"shop waits: alice or bob or carol must approve it",
 				"by carol does not count", "A new tag would not count", "git rebase origin/main", "!audit review", "!error")
 		}
 		m.Sh("git update-ref refs/remotes/origin/main " + fork) // the reviewer has not fetched the bot's commit
@@ -63,7 +63,8 @@ func TestReviewCountsApprovalsOfPullRequest(t *testing.T) {
 	withAndWithoutNode(t, clitest.TeamRules(2), func(t *testing.T, m *clitest.Team) {
 		m.Propose(clitest.ShopFile, "s/a0/a1/")
 		wantParts(t, m.As("erin").Run("y\n", clitest.SignHead), "you (erin) cannot give an approval", "Ask alice or bob or carol", "!Pushed")
-		wantParts(t, m.As("bob").Run("y\n", clitest.SignHead), "shop waits: deployments/shop/compose.yaml: 1 of 2 approvals (bob); waiting for alice or carol",
+		wantParts(t, m.As("bob").Run("y\n", clitest.SignHead),
+			"shop waits: alice or carol must approve it",
 			"With a merge commit, which keeps the signature of alice, shop starts with 2 approvals (alice, bob).", "Pushed")
 		wantParts(t, m.Run("y\n", clitest.SignHead), "you (bob) have already signed this change. Ask alice or carol.",
 			"!Pushed")
@@ -80,33 +81,25 @@ func TestReviewRefusesAuthorsSecondSignature(t *testing.T) {
 	m := clitest.NewTeam(t, clitest.TeamRules(2))
 	m.Serve()
 	m.As("alice").Edit(clitest.ShopFile, "s/a0/a1/").Push()
-	wantParts(t, m.Run("y\n", "audit review shop --sign"), "1 of 2 approvals", "you (alice) have already signed this change. Ask bob or carol.", "!Pushed")
+	wantParts(t, m.Run("y\n", "audit review shop --sign"),
+		"You have signed the change of shop. It waits for bob or carol.", "![y/N]", "!Pushed")
+	wantParts(t, m.Run("", "audit review shop -o wide"), "1 of 2 approvals",
+		"you (alice) have already signed this change. Ask bob or carol.")
 	wantParts(t, m.As("bob").Run("", "audit review -o json"), `"state": "approved"`)
 	wantParts(t, m.Run("y\n", "audit review shop --sign"), "shop starts with 2 approvals (alice, bob)", "Pushed")
 	m.WantWaiting()
 }
 
-func TestPipedAnswersAreForEachEnvironment(t *testing.T) {
+func TestPullRequestIsApprovedForOneEnvironment(t *testing.T) {
 	withAndWithoutNode(t, clitest.TeamRules(1), func(t *testing.T, m *clitest.Team) {
 		m.Propose(clitest.ShopFile, "s/a0/a1/")
-		wantParts(t, m.As("bob").Run("n\ny\n", clitest.SignHead), "Approve these changes of shop@prod, shop@staging?", "approve only shop@staging.",
-			"shop@prod starts", "shop@staging starts", "Pushed the tag approve/shop@staging/", "!approve/shop@prod/")
+		wantParts(t, m.As("bob").Run("n\n", clitest.SignHead), "shop@prod and shop@staging start with", "!Pushed")
+		wantParts(t, m.Run("y\n", clitest.SignHead+" shop@staging"), "Pushed the tag approve/shop@staging/")
 		wantParts(t, checkPullRequest(m, "--base origin/main"), "shop@prod waits",
 			"shop@staging starts with 1 approval (bob)")
 		m.Squash()
 		m.WantWaiting("shop")
 	}, "prod", "staging")
-}
-
-// A script for 0.4.0 answers once, and a script for 0.5.0 answers each question.
-func TestSingleAnswerApprovesEveryEnvironment(t *testing.T) {
-	for input, waiting := range map[string][]string{"y\n": nil, "y": nil, "y\ny\ny\n": nil, "y\n\n": {"shop--staging"}, "n\n": {"shop", "shop--staging"}} {
-		m := clitest.NewTeam(t, clitest.TeamRules(1), "prod", "staging")
-		m.Propose(clitest.ShopFile, "s/a0/a1/")
-		m.As("bob").Run(input, clitest.SignHead)
-		m.Squash()
-		m.WantWaiting(waiting...)
-	}
 }
 
 func TestPolicyReviewListsReleases(t *testing.T) {
@@ -138,10 +131,12 @@ func TestFirstRootSignerSeesReleases(t *testing.T) {
 	m.Serve()
 	m.As("root").Edit("trust.yaml", `s/^version: 1/version: 2/; s/signers: \[root\]/threshold: 1, signers: [root, carol]/`).Push()
 	m.Edit("trust.yaml", `s/^version: 2/version: 3/; s/threshold: 1/threshold: 2/`).Push()
-	wantParts(t, m.As("carol").Run("y\n", "audit review trust --sign"), "The new policy releases no waiting or refused change.", "Pushed")
+	wantParts(t, m.As("carol").Run("y\n", "audit review trust --sign -o wide"),
+		"The new policy releases no waiting or refused change.", "Pushed")
 	m.As("alice").Edit(clitest.ShopFile, "s/a0/a1/").Push()
 	m.Edit("trust.yaml", "s/^version: 3/version: 4/; s/approvals: 2/approvals: 1/").Push()
-	wantParts(t, m.As("root").Run("y\n", "audit review trust --sign"), "This also releases shop", "trust waits", "1 of 2", "Pushed")
+	wantParts(t, m.As("root").Run("y\n", "audit review trust --sign"), "This also releases shop",
+		"trust waits: carol must approve it", "Pushed")
 	m.WantWaiting("shop", "trust")
 }
 
@@ -226,7 +221,8 @@ func TestTagOfUnknownKeyIsVerifiedBeforePush(t *testing.T) {
 		return m
 	}
 	wantParts(t, withoutPublicKey("stranger").Run("y\n", clitest.SignHead), "Without your approval", "does not accept its signature", "!Pushed")
-	wantParts(t, withoutPublicKey("bob").Run("y\n", clitest.SignHead), "1 of 2 approvals (bob)", "Pushed")
+	wantParts(t, withoutPublicKey("bob").Run("y\n", clitest.SignHead),
+		"shop waits: alice or carol must approve it", "Pushed")
 	wantParts(t, m.Run("y\n", clitest.SignHead), "already signed", "was not pushed")
 	if tags := strings.Fields(m.Sh("git tag --list 'approve/shop/*'")); len(tags) != 1 {
 		t.Errorf("the clone has the tags %q", tags)
@@ -256,7 +252,10 @@ func TestUnsignedCommitIsAdmittedByReview(t *testing.T) {
 	m.Serve()
 	m.Sh("git config commit.gpgsign false")
 	m.Edit(clitest.ShopFile, "s/a0/a1/").Push()
-	wantParts(t, m.As("bob").Run("y\n", "audit review shop --sign"), "1 of 2 approvals (bob)", "Pushed", "!uncertain")
+	const advice = "configure the forge to sign edits"
+	wantParts(t, m.As("bob").Run("", "audit review shop -o wide"), advice, "1 of 2 approvals (bob)")
+	wantParts(t, m.Run("y\n", "audit review shop --sign"), "NOT SIGNED (unsigned: no signature found)", "!"+advice,
+		"shop waits: alice or carol must approve it", "Pushed", "!uncertain")
 	m.WantWaiting("shop")
 }
 
@@ -281,7 +280,8 @@ func TestCheckOfIneligibleAuthor(t *testing.T) {
 	m := clitest.NewTeam(t, clitest.TeamRules(2))
 	m.Sh("git checkout -qb pr")
 	m.As("erin").Edit(clitest.ShopFile, "s/a0/a1/")
-	wantParts(t, checkPullRequest(m, "--base origin/main"), "0 of 2 approvals", "!keeps the signature", "!error")
+	wantParts(t, checkPullRequest(m, "--base origin/main"), "shop waits: 2 of alice, bob, carol must approve it",
+		"!keeps the signature", "!error")
 	m.Sh("git checkout -q main")
 	m.As("bot").Edit(clitest.ShopImages, "s/1/2/").Push()
 	wantParts(t, checkPullRequest(m, "--base origin/main"), "A new tag would not count: the deployment has changed",
@@ -292,8 +292,8 @@ func TestReviewWithCombinedApprovals(t *testing.T) {
 	withAndWithoutNode(t, "combine_approvals: true\n"+clitest.TeamRules(2), func(t *testing.T, m *clitest.Team) {
 		m.Propose(clitest.ShopFile, "s/a0/a1/")
 		m.As("bot").Edit("deployments/shop/env/prod/images.env", "s/1/2/").Push()
-		wantParts(t, checkPullRequest(m, "--base origin/main"), "0 of 2 approvals", "One tag is enough",
-			"!With a merge commit")
+		wantParts(t, checkPullRequest(m, "--base origin/main"), "shop@prod waits: 2 of alice, bob, carol must approve it",
+			"One tag is enough", "!With a merge commit")
 		wantParts(t, m.As("bob").Run("y\n", clitest.SignHead), "shop@prod starts with 2 approvals (alice, bob)", "Pushed", "!uncertain")
 		m.Squash()
 		m.WantWaiting()
@@ -367,8 +367,29 @@ func TestReviewApprovesAgain(t *testing.T) {
 	m := clitest.NewTeam(t, clitest.TeamRules(2))
 	m.Serve()
 	m.As("root").Edit("trust.yaml", "s/^version: 1/version: 2/; /^  bob:/d; s/bob, carol/carol/; s/alice, bob/alice/").Push()
-	wantParts(t, m.As("alice").Run("y\n", "audit review --sign"), "!All files of shop", "you (alice) have already signed", "Ask carol.", "!Pushed")
+	wantParts(t, m.As("alice").Run("y\n", "audit review --sign"), "!All files of shop",
+		"You have signed the change of shop. It waits for carol.", "!Pushed")
 	wantParts(t, m.As("carol").Run("y\n", "audit review --sign"), "All files of shop", "shop is approved again", "Approve shop again?", "Pushed")
 	m.Sync()
 	wantParts(t, m.Run("", "audit review"), "Nothing to approve")
+}
+
+func TestOneTagApprovesAChangeAndARenewal(t *testing.T) {
+	m := clitest.NewTeam(t, clitest.TeamRules(2))
+	m.Serve()
+	const removeBob = "s/^version: 1/version: 2/; /^  bob:/d; s/bob, carol/carol/; s/alice, bob/alice/"
+	m.As("root").Edit("trust.yaml", removeBob).Push()
+	m.Commit(t, m.Keys["alice"], map[string]string{"deployments/docs/compose.yaml": "services: {web: {image: web:1}}\n"})
+	m.Push()
+	m.WantWaiting("docs")
+	if len(m.Node.Outdated) != 1 {
+		t.Fatalf("only shop should need a new approval: %+v", m.Node.Outdated)
+	}
+
+	clitest.WantOnce(t, m.As("carol").Run("y\n", "audit review --sign"), "docs starts", "shop is approved again",
+		"[y/N]", "Pushed the tag", "approve/_list/")
+	m.WantWaiting()
+	if len(m.Node.Outdated) > 0 {
+		t.Errorf("the tag has not renewed %+v", m.Node.Outdated)
+	}
 }

@@ -84,7 +84,8 @@ func TestForeignReaderIsNotApproved(t *testing.T) {
 	addReader(m, prodSecret, recipientOf(m, "shop@staging"))
 	m.PushAll("erin")
 	out := m.As("bob").Run("", "audit review --sign --yes")
-	wantParts(t, out, "Dangerous changes", "You cannot approve shop@prod, because "+stagingReads, "!Pushed")
+	wantParts(t, out, "You cannot approve shop@prod, because "+stagingReads, "!Pushed")
+	wantParts(t, m.Run("", "audit review"), "\n! shop@prod: "+stagingReads, "You cannot approve shop@prod")
 	m.WantWaiting("shop")
 }
 

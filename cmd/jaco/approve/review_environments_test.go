@@ -26,7 +26,7 @@ func TestOneChangeTakesOneTag(t *testing.T) {
 
 	out := m.Run("y\n", "audit review shop --sign")
 	clitest.WantOnce(t, out, "Change of shop@prod, shop@staging, shop@test\n", "+      A: a1", "a0 → a1", "[y/N]", "Pushed the tag",
-		"In test:\n    web  image: shop:1 → 2", "File deployments/shop/env/test/images.env in test")
+		"In test:\n    web  image: shop:1 → 2", "File deployments/shop/env/test/images.env\n")
 	wantParts(t, out, "!blog", "!starts nothing", "!error")
 	m.WantWaiting("blog")
 }
@@ -34,7 +34,8 @@ func TestOneChangeTakesOneTag(t *testing.T) {
 func TestReviewOfSomeEnvironments(t *testing.T) {
 	m := newTeamWithEnvironments(t)
 	m.As("alice").Edit(clitest.ShopFile, "s/a0/a1/").Push()
-	wantParts(t, m.As("bob").Run("n\n", "audit review --sign"), "repeat the command with its name, such as shop@test.")
+	wantParts(t, m.As("bob").Run("n\n", "audit review --sign"),
+		"Approve this change of shop@prod, shop@staging, shop@test?", "!Pushed")
 	wantParts(t, m.Run("y\n", "audit review shop@test --sign"), "!shop@prod", "!shop@staging")
 	m.WantWaiting("shop", "shop--staging")
 

@@ -160,7 +160,8 @@ func TestReviewOfADeploymentOnSharedFiles(t *testing.T) {
 		m.Push()
 		m.WantWaiting()
 		m.Propose("deployments/wiki/compose.yaml deployments/lab/compose.yaml", "s/a0/a1/")
-		wantParts(t, m.As("bob").Run("y\n", clitest.SignHead), "wiki@prod starts", "wiki@staging starts", "lab@staging starts", "!lab@prod", "!which is new")
+		wantParts(t, m.As("bob").Run("y\n", clitest.SignHead), "lab@staging, wiki@", " and wiki@", " start with 1 approval",
+			"!lab@prod", "!which is new")
 		m.Squash()
 		m.WantWaiting()
 	}, "prod", "staging")
@@ -256,7 +257,7 @@ func TestWithdrawnApprovalOfAPullRequest(t *testing.T) {
 		m.Sh("git clone -q " + m.Origin + " .git/colleague")
 		m.As("bot").Edit(clitest.ShopImages, "s/1/2/").Push()
 		m.As("alice").Sh("git rebase -q main pr && git checkout -q main")
-		wantParts(t, m.As("carol").Run("y\n", withdraw), "error: origin has no approval tag of yours")
+		wantParts(t, m.As("carol").Run("y\n", withdraw), "error: the git host has no approval tag of yours")
 		wantParts(t, m.As("bob").Run("y\n", withdraw), "approves shop", "Withdrew the approval", "!error")
 		m.Sh("git -C .git/colleague push -q --tags origin")
 		m.Squash()

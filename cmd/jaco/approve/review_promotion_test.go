@@ -1,7 +1,6 @@
 package approve_test
 
 import (
-	"io"
 	"strings"
 	"testing"
 
@@ -28,27 +27,30 @@ func approvedFile(m *clitest.Team, path string) string {
 	return strings.TrimSpace(m.Sh("git -C " + m.Origin + " show " + m.Node.Position().Units["shop"].Revision.String() + ":" + path))
 }
 
-// lateAnswer answers yes to a question, after a function has run.
-type lateAnswer func()
-
-func (meanwhile lateAnswer) Read(buffer []byte) (int, error) {
-	meanwhile()
-	return copy(buffer, "y\n"), io.EOF
+// answerLate runs a command at a terminal, and answers yes after a function has run.
+func answerLate(m *clitest.Team, line string, meanwhile func()) string {
+	m.T.Helper()
+	person := clitest.Person{Confirm: func(string) string {
+		meanwhile()
+		return "y"
+	}}
+	return m.AtTerminal(m.T.Context(), person, strings.Fields(line)...)
 }
 
 func TestReviewReportsChangeThatArrivedMeanwhile(t *testing.T) {
 	m := newPromotingTeam(t, 1)
-	review := strings.Fields("audit review shop@prod --sign")
+	const review = "audit review shop@prod --sign"
+	const deployed = "shop@prod  Synced  Healthy"
 	m.SetImages("bot", "TAG=2\nAPI=1\n")
-	out := m.As("alice").JacoReading(t, lateAnswer(func() { m.SetImages("bot", "TAG=3\nAPI=1\n") }), review)
-	wantParts(t, out, "Pushed the tag", "Your approval of shop@prod starts nothing", "!To follow the result")
+	out := answerLate(m.As("alice"), review, func() { m.SetImages("bot", "TAG=3\nAPI=1\n") })
+	wantParts(t, out, "Pushed the tag", "Your approval of shop@prod starts nothing", "!"+deployed)
 	wantParts(t, approvedFile(m, clitest.ProdImages), "TAG=1")
-	wantParts(t, m.Obey(out), "To follow the result", "!starts nothing")
+	wantParts(t, m.Obey(out), deployed, "!starts nothing")
 	wantParts(t, approvedFile(m, clitest.ProdImages), "TAG=3")
 
 	m.SetImages("bot", "TAG=4\nAPI=1\n")
 	unrelated := func() { m.Edit("README.md", "s/fleet/Fleet/").Push() }
-	wantParts(t, m.JacoReading(t, lateAnswer(unrelated), review), "To follow the result", "!starts nothing")
+	wantParts(t, answerLate(m, review, unrelated), deployed, "!starts nothing")
 	wantParts(t, approvedFile(m, clitest.ProdImages), "TAG=4")
 }
 

@@ -11,10 +11,11 @@ import (
 )
 
 // halfApproved returns a team in which alice has given the first of two approvals for the release of staging's build.
+// The output of her command ends with a command that names the build.
 func halfApproved(t *testing.T) (m *clitest.PipelineTeam, first string) {
 	m = clitest.NewPipelineTeam(t, 2)
 	m.Stage("a")
-	first = m.As("alice").Run("y\n", releaseToProd+" --sign")
+	first = m.As("alice").Run("", releaseToProd+" --sign --yes")
 	m.Sync()
 	return m, first
 }
@@ -37,6 +38,7 @@ func TestRolledBackBuildIsNotOffered(t *testing.T) {
 	shown := m.Run("", "status shop@prod")
 	wantParts(t, shown, why, "!To review it")
 	wantParts(t, m.As("bob").Run("", "audit review"), why, "!--promote-from")
+	wantParts(t, m.Run("y\n", "audit review --sign"), why, "![y/N]", "!Nothing to approve", "!error")
 	command := strings.TrimSpace(first[strings.LastIndex(first, "audit review"):])
 	wantParts(t, m.Run("n\n", command), "shop@prod: "+why+"\nRelease this")
 
@@ -110,8 +112,7 @@ func TestSimultaneousApproversCompleteTheRelease(t *testing.T) {
 		wantParts(t, m.As("bob").Run("y\n", releaseToProd+" --sign"), "Pushed the tag", "!to main")
 		m.As("alice")
 	}
-	wantParts(t, m.As("alice").JacoReading(t, lateAnswer(other), strings.Fields(releaseToProd+" --sign")), "to main",
-		"!error")
+	wantParts(t, answerLate(m.As("alice"), releaseToProd+" --sign", other), "to main", "!error")
 	m.WantWaiting()
 	wantParts(t, m.ApprovedImages("prod"), "TAG=a@")
 }

@@ -27,7 +27,7 @@ func TestReleaseByOnePerson(t *testing.T) {
 		t.Fatal("a review without a signature has changed the branch")
 	}
 
-	wantParts(t, m.Run("y\n", releaseToProd+" --sign"), "to main", "jaco status shop@prod --wait", "!Pushed the tag")
+	wantParts(t, m.Run("y\n", releaseToProd+" --sign"), "to main", "shop@prod  Synced  Healthy", "!Pushed the tag")
 	m.WantWaiting()
 	wantParts(t, m.ApprovedImages("prod"), "# order TAG 1\nTAG=good@")
 	wantParts(t, m.Sh("git status --short"), "M  README.md", "!images.env")
@@ -37,7 +37,7 @@ func TestReleaseByOnePerson(t *testing.T) {
 func TestReleaseWaitsOffTheBranch(t *testing.T) {
 	m := clitest.NewPipelineTeam(t, 2)
 	before := m.Stage("a")
-	first := m.As("alice").Run("y\n", releaseToProd+" --sign")
+	first := m.As("alice").Run("", releaseToProd+" --sign --yes")
 	wantParts(t, first, "Pushed the tag", "bob or carol runs")
 	wantParts(t, m.Run("y\n", releaseToProd+" --sign"), "already approved this release", "!to main", "!Pushed the tag")
 	if m.WantWaiting(); m.Tip() != before {
@@ -65,8 +65,9 @@ func TestReviewListsAWaitingRelease(t *testing.T) {
 	wantParts(t, m.As("bob").Run("", "audit review shop@staging"), "Nothing to approve")
 	wantParts(t, m.Run("", "audit review shop"), "A release of shop@prod is approved by alice")
 
-	listed := m.Run("", "audit review --sign")
-	wantParts(t, listed, "A release of shop@prod is approved by alice", "!Nothing to approve")
+	wantParts(t, m.Run("n\n", "audit review --sign"), "Release this to shop@prod?", "error: nothing was signed")
+	listed := m.Run("", "audit review --sign --yes")
+	wantParts(t, listed, "A release of shop@prod is approved by alice", "!Nothing to approve", "!to main")
 	wantParts(t, m.Obey(listed), "starts with 2 approvals (alice, bob)", "to main")
 	wantParts(t, m.ApprovedImages("prod"), "TAG=a@")
 	wantParts(t, m.As("carol").Run("", "audit review"), "Nothing to approve")
@@ -90,19 +91,19 @@ func TestReleaseDuringARollback(t *testing.T) {
 	m.Node.Rollback = &status.Deployment{Name: "shop", Environment: "prod", Revision: good, Target: bad, Withdrawn: bad, RolledBackOnRequest: true}
 	wantParts(t, m.Run("", releaseToProd+" --revision "+good), "shop@prod returns to an older build")
 	m.Stage("fix")
-	wantParts(t, m.Run("y\n", releaseToProd+" --sign"), "ends the requested rollback", "to main", "!older build")
+	wantParts(t, m.Run("", releaseToProd+" --sign --yes"), "ends the requested rollback", "to main", "!older build")
 }
 
 func TestReleaseOnABusyBranch(t *testing.T) {
 	m := clitest.NewPipelineTeam(t, 1)
-	args := strings.Fields(releaseToProd + " --sign")
+	const release = releaseToProd + " --sign"
 	m.Stage("a")
-	wantParts(t, m.As("alice").JacoReading(t, lateAnswer(func() { m.Stage("b") }), args), "to main", "!error")
+	wantParts(t, answerLate(m.As("alice"), release, func() { m.Stage("b") }), "to main", "!error")
 	wantParts(t, m.ApprovedImages("prod"), "TAG=a@")
 
 	m.Sh("git pull -q --ff-only origin main")
 	hotfix := func() { m.Edit("deployments/shop/env/prod/images.env", "s/=a@/=fix@/").Push() }
-	wantParts(t, m.JacoReading(t, lateAnswer(hotfix), args), "error: nothing was pushed, because shop@prod has changed")
+	wantParts(t, answerLate(m.Team, release, hotfix), "error: nothing was pushed, because shop@prod has changed")
 	wantParts(t, m.ApprovedImages("prod"), "TAG=fix@")
 }
 

@@ -40,7 +40,7 @@ func TestReviewSummarizesSecrets(t *testing.T) {
 	m.SetSecret("one", file)
 	review(
 		"a new secret",
-		"File "+file+" (new file)\n  values: added data; new readers: alice, bob, ",
+		"File "+file+" (new file): values: added data; new readers: alice, bob, ",
 		"pay@prod starts",
 		"!(data key)",
 	)
@@ -62,8 +62,16 @@ func TestReviewSummarizesSecrets(t *testing.T) {
 	m.As("root").PushPolicy()
 	m.As("alice")
 	wantParts(t, m.Run("", "status plan --offline"), "!replaced", "!secrets.password")
-	review("a new reader", "  new readers: frank\n", "pay@prod is approved", "!starts", "!secrets.password", "!(data key)")
+	review("a new reader", ": new readers: frank\n", "pay@prod and pay@staging are approved", "!start",
+		"!secrets.password", "!(data key)")
 
 	m.SetSecret("", "--rotate "+file)
-	review("a rotation", "values: encrypted again", "secrets.password: changed", "pay@prod starts")
+	review("a rotation", "values: encrypted again", "pay@prod is approved", "!start", "!secrets.password")
+
+	m.SetSecret("three", file)
+	review("a new value", "values: changed data", "pay@prod starts", "db restarts")
+
+	wantParts(t, m.Run("", "bootstrap signer remove carol"), "!error")
+	m.As("root").PushPolicy()
+	review("a removed signer", "removed readers: carol\n", "!ssh-ed25519")
 }

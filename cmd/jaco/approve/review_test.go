@@ -48,7 +48,7 @@ func TestReviewShowsRollbackFloor(t *testing.T) {
 func TestFailedPushLeavesNoTag(t *testing.T) {
 	p := clitest.NewPullRequest(t, clitest.NewRelease)
 	rig.Must[string](t)(p.Git(t.Context(), "remote", "set-url", "origin", t.TempDir()))
-	wantParts(t, p.Jaco(t, "y\n", "audit review --head HEAD --sign"), "error: git push")
+	wantParts(t, p.Jaco(t, "y\n", "audit review --head HEAD --sign"), "error: git cannot push to origin")
 	if tags := rig.Must[string](t)(p.Git(t.Context(), "tag")); tags != "" {
 		t.Errorf("the clone has the tags %s", tags)
 	}

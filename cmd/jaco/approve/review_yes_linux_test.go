@@ -16,7 +16,7 @@ func TestYesAnswersEveryQuestion(t *testing.T) {
 	p := clitest.NewPullRequest(t, clitest.NewRelease)
 	wantParts(t, p.Jaco(t, "", "audit review --head HEAD --yes"), "--yes requires --sign")
 	wantParts(t, p.Jaco(t, "n\n", "audit review --head HEAD --sign --yes"),
-		"shop@prod starts", "shop@staging starts", "Pushed the tag approve/_list/", "!error")
+		"shop@prod and shop@staging start", "Pushed the tag approve/_list/", "!error")
 
 	p = clitest.NewPullRequest(t, map[string]string{"README.md": "text\n"})
 	wantParts(t, p.Jaco(t, "", "audit review --head HEAD --sign --yes"), "Nothing to approve", "!error")
@@ -65,15 +65,14 @@ func TestScriptApprovesOnlyNamedCommand(t *testing.T) {
 	requestCommand(m, line)
 	m.Serve()
 
-	wantParts(t, m.Run("y\n", "audit review shop --sign"), "error: nothing was signed", "!Pushed")
 	out := m.Run("", "audit review shop --sign --yes")
-	wantParts(t, out, "!error", "!Pushed")
+	wantParts(t, out, "The tag exec/shop/web/1 requests it.\n", "!error", "!Pushed")
 	wantParts(t, m.JacoReading(t, typedInput(t, "y\n"), strings.Fields("audit review shop --sign --yes")), "!Pushed")
 	wantParts(t, m.JacoReading(t, typedInput(t, "y\n"), strings.Fields("audit review shop --sign")), approved, "!error")
 
 	_, printed, _ := strings.Cut(out, "run: jaco ")
 	args := strings.Split(strings.TrimSpace(m.Sh(`printf '%s\n' `+printed)), "\n")
-	wantParts(t, m.JacoReading(t, strings.NewReader("y\n"), args), approved, "!error")
+	wantParts(t, m.JacoReading(t, strings.NewReader(""), args), approved, "!error")
 
 	// Another command, or another time limit, is a new request.
 	for _, flags := range [][]string{{"--exec", "true", "--timeout", "90s"}, {"--exec", line}} {

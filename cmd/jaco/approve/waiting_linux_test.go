@@ -63,19 +63,6 @@ func TestTagThatCannotCountIsRefusedBeforeTheDiff(t *testing.T) {
 	wantParts(t, m.Run("", "audit review"), "Your tag would not count", "A: a1")
 }
 
-func TestPipedNameApprovesOnlyTheFirstEnvironmentsChange(t *testing.T) {
-	m := newEditingTeam(t, clitest.TeamRules(2), "prod", "staging", "qa")
-	m.Edit(clitest.ShopFile, "s/a0/a1/")
-	m.Sh("echo X=1 > " + clitest.StagingFolder + ".env && git add -A && git commit -q --no-gpg-sign -m Guest")
-	m.Push()
-	out := m.As("bob").Run("y\n", "audit review shop --sign")
-	wantParts(t, out, "does not approve the other change that waits in shop@staging", "!X=1", "!error")
-	m.WantWaiting("shop--staging")
-
-	wantParts(t, m.As("carol").Run("y\n", "audit review shop --sign"), "!Pushed", "!error")
-	wantParts(t, m.Run("", "audit review shop --sign --yes"), "X=1", "Pushed")
-}
-
 func TestStagingSignerCannotApproveProduction(t *testing.T) {
 	for name, commit := range map[string]string{
 		"signed":   "git commit -q -am Change",

@@ -3,6 +3,7 @@ package clitest
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -45,6 +46,8 @@ type VerifyingNode struct {
 	Outdated []signing.Reapproval
 	Actions  map[string][]status.Action // by deployment
 	Adjust   func(*status.Deployment)   // if set, it changes the status of each deployment
+	// Accepted holds the units that plans compare with instead of refused revisions. A zero unit has never run.
+	Accepted map[string]signing.Unit
 	// FetchProblem, if set, is why the node cannot fetch the repository.
 	FetchProblem string
 	Rollback     *status.Deployment // if set, the status of shop
@@ -199,6 +202,13 @@ func (n *VerifyingNode) Plan(ctx context.Context, sent []rpc.PlanFile) (data []b
 	}
 	n.Mu.Lock()
 	at := n.At
+	at.Units = maps.Clone(at.Units)
+	for name, unit := range n.Accepted {
+		at.Units[name] = unit
+		if unit.Tree.IsZero() {
+			delete(at.Units, name)
+		}
+	}
 	in := dryrun.Input{
 		Trust: n.trust, Policy: at.Policy, Accepted: n.source, Against: at.Commit, Units: at.Units, Now: time.Now(),
 		Environments: at.Environments,
