@@ -71,7 +71,7 @@ DIR is any directory in the clone. The default is the current directory.`,
 				if err := r.choose(wanted, backup.cluster, time.Now()); err != nil {
 					return err
 				}
-				if err := r.write(cmd.Context(), cmd.OutOrStdout(), dir); err != nil {
+				if err := r.write(cmd.Context(), cmd.OutOrStdout(), dir, signing.Sign); err != nil {
 					return err
 				}
 				if signing.Sign {
@@ -149,8 +149,8 @@ func goneNodes(st *status.Status) func(node string) bool {
 	}
 }
 
-// write edits the clone in dir, and prints the result.
-func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) error {
+// write edits the clone in dir, and prints the result. If a review follows, that shows the edited files.
+func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string, reviewFollows bool) error {
 	if err := checkCloneIsCurrent(ctx, dir, &r.status.Sync); err != nil {
 		return err
 	}
@@ -182,8 +182,10 @@ func (r *volumeRestore) write(ctx context.Context, out io.Writer, dir string) er
 	for _, line := range slices.Concat(r.describeBackup(), r.describeLoss(), release.notes(), []string{""}, notes) {
 		fmt.Fprintln(out, terminal.Sanitize(line))
 	}
-	for _, c := range changes {
-		fmt.Fprintln(out, "Wrote", terminal.Sanitize(c.Path))
+	if !reviewFollows {
+		for _, c := range changes {
+			fmt.Fprintln(out, "Wrote", terminal.Sanitize(c.Path))
+		}
 	}
 	if len(changes) == 0 {
 		fmt.Fprintln(out, "No file was changed, because the clone already has this edit.\n"+

@@ -20,6 +20,8 @@ type restoreFixture struct {
 	t      *testing.T
 	dir    string
 	status *status.Status
+
+	reviewFollows bool // as with --sign
 }
 
 var goodBackupStart = noon.Add(2*time.Second + 5*time.Millisecond)
@@ -59,7 +61,7 @@ func (f *restoreFixture) restore(name string, flags backupFlags) (string, error)
 		return "", err
 	}
 	var out strings.Builder
-	err = r.write(f.t.Context(), &out, f.dir)
+	err = r.write(f.t.Context(), &out, f.dir, f.reviewFollows)
 	return out.String(), err
 }
 
@@ -253,6 +255,18 @@ func TestLostImportedVolume(t *testing.T) {
 		isRestored := d.Volume("data").Restores() && len(d.Services[0].Placement.Hosts) == 0
 		if isRestored != isLocal || (err == nil) != isLocal {
 			t.Errorf("with local=%t, the command returns %v and prints:\n%s", isLocal, err, &out)
+		}
+	}
+}
+
+func TestRestoreVolumeLeavesTheFilesToTheReview(t *testing.T) {
+	for _, reviewFollows := range []bool{false, true} {
+		f := newRestoreFixture(t, "", map[string]string{"compose.yaml": restoreCompose})
+		f.reviewFollows = reviewFollows
+		out, err := f.restore("shop/data", backupFlags{})
+		check(t, err)
+		if strings.Contains(out, "Wrote deployments/shop/compose.yaml") == reviewFollows {
+			t.Errorf("with reviewFollows=%t, the output is:\n%s", reviewFollows, out)
 		}
 	}
 }

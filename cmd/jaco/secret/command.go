@@ -91,7 +91,7 @@ func runOnFile(cmd *cobra.Command, global *cli.Flags, args []string, f flags) er
 	}
 	err = cli.WithClient(global, func(client *rpc.Client) error {
 		if f.rotate {
-			return file.rotate(cmd.Context(), cmd.OutOrStdout(), client)
+			return file.rotate(cmd.Context(), cmd.OutOrStdout(), client, f)
 		}
 		return file.edit(cmd, client, f)
 	})

@@ -60,7 +60,10 @@ func (f *file) edit(cmd *cobra.Command, client *rpc.Client, options flags) error
 	if err != nil {
 		return err
 	}
-	printReaders(out, f, updates)
+	if !options.signing.Sign { // the review shows the files and their readers
+		printReaders(out, f, updates)
+	}
+	printReaderNotes(out, updates)
 	if options.signing.Sign && mayUse(result, updates[0].path) { // the review shows the effects
 		return nil
 	}
@@ -339,7 +342,7 @@ func (f *file) stored(value string) (string, error) {
 	return text, nil
 }
 
-// printReaders prints one line for all files that the same people can read, and the notes.
+// printReaders prints one line for all files that the same people can read.
 func printReaders(out io.Writer, named *file, updates []*update) {
 	deployments := map[string][]string{} // by the other readers of their files
 	for _, u := range updates {
@@ -354,7 +357,6 @@ func printReaders(out io.Writer, named *file, updates []*update) {
 				terminal.Sanitize(path.Base(named.path)), joinReaders(deployments[others]), others)
 		}
 	}
-	printReaderNotes(out, updates)
 }
 
 // printReaderNotes prints each note about the readers once.

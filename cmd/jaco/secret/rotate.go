@@ -18,7 +18,7 @@ import (
 
 // rotate replaces the data key of an approved file, and drops the readers who may not approve it. During a rotation
 // of the cluster secret, it also replaces the deployments' earlier recipients, and skips a file that has none.
-func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) error {
+func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client, options flags) error {
 	cluster, err := secretfile.OpenCluster(ctx, client, f.repo)
 	if err != nil {
 		return err
@@ -75,7 +75,9 @@ func (f *file) rotate(ctx context.Context, out io.Writer, client *rpc.Client) er
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "Wrote %s. Readers: %s\n", terminal.Sanitize(f.path), joinReaders(l.names()))
+	if !options.signing.Sign { // the review shows the file and its readers
+		fmt.Fprintf(out, "Wrote %s. Readers: %s\n", terminal.Sanitize(f.path), joinReaders(l.names()))
+	}
 	if len(dropped) > 0 {
 		fmt.Fprintf(out, "No longer listed, because they may not approve this file: %s\n", joinReaders(l.namesOf(dropped)))
 	}

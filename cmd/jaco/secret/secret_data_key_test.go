@@ -161,7 +161,7 @@ func TestSecretKeepsTheDataKeyOfASquashedPullRequest(t *testing.T) {
 	m.As("alice").Serve()
 	m.SetSecret("1", file+" A")
 	m.Sh(`git checkout -qb pr && git add -A && git commit -qm Secret && git checkout -q main`)
-	wantParts(t, m.As("bob").Run("y\n", clitest.SignHead), "shop starts with 1", "Pushed the tag")
+	wantParts(t, m.As("bob").Run("y\n", clitest.SignHead), "shop is approved with 1", "Pushed the tag")
 	m.As("hub").Sh(`git merge -q --squash pr && GIT_COMMITTER_DATE="$(date -R -d '1 minute')" git commit -qm Squash`)
 	m.Push()
 	m.WantWaiting()
