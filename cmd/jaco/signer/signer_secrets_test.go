@@ -159,3 +159,20 @@ func TestSignerAndSecretWithCRLF(t *testing.T) {
 	wantParts(t, m.ReadableBy("frank"), "a.sops.txt", "a.sops.env", "a.sops.yaml", "a.sops.json")
 	wantParts(t, m.Sh("cat .sops.yaml"), clitest.SSHRecipient(m.Keys["frank"].Public), "!"+clitest.SSHRecipient(m.Keys["dave"].Public), "!\r")
 }
+
+func TestRemovalIsRefusedIfASparseCheckoutOmitsSecrets(t *testing.T) {
+	m := clitest.NewStagingTeam(t)
+	const file = clitest.ProdFolder + "db.sops.txt"
+	m.SetSecret("value", file)
+	m.PushAll("alice")
+
+	m.Sh("git sparse-checkout set keys && test ! -e " + file)
+	const remove = "bootstrap signer remove carol"
+	out := m.Run("", remove)
+	wantParts(t, out, "error: ", "this sparse checkout omits the encrypted file "+file)
+	m.WantClean()
+
+	m.Obey(out)
+	wantParts(t, m.Run("", remove), "!error")
+	wantParts(t, m.Sh("cat "+file), "!"+clitest.SSHRecipient(m.Keys["carol"].Public))
+}
