@@ -102,7 +102,7 @@ func TestApprovalOfAPullRequestCountsForANewEnvironment(t *testing.T) {
 	wantParts(t, m.Type(signEdits), "to the branch pr", "!error")
 
 	out := m.As("bob").Type(clitest.SignHead)
-	wantParts(t, out, "shop@staging starts with 2 approvals", "Pushed the tag",
+	wantParts(t, out, "shop@prod and shop@staging start with 2 approvals", "Pushed the tag",
 		"!no longer backed up", "!existing database", "!restarts", "!error")
 	m.Squash()
 	m.WantWaiting()
