@@ -67,6 +67,9 @@ func (v *View) HasDefaultBackups() bool { return v.Rules >= signing.RulesRelease
 // RefusesRisks returns desired.Terms.RefusesRisks for a claim with the given rules.
 func RefusesRisks(rules signing.Rules) bool { return rules >= signing.RulesRelease9 }
 
+// ChecksAssumedPairs reports whether a claim under these rules sets LeftVolume.Assumed.
+func ChecksAssumedPairs(rules signing.Rules) bool { return rules >= signing.RulesRelease9 }
+
 // HashesCiphertexts returns desired.Options.HashCiphertexts for a revision with the given rules.
 func HashesCiphertexts(rules signing.Rules) bool { return rules < signing.RulesRelease9 }
 

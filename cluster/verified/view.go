@@ -186,6 +186,8 @@ type LeftVolume struct {
 	From       string       `json:"from"`   // the removed deployment
 	DockerName string       `json:"engine"` // the engine name of the removed deployment's volume
 	Commit     signing.Hash `json:"commit"`
+	// Assumed is set in a pair that exists only because the change of Deployment still awaits approval.
+	Assumed bool `json:"assumed,omitempty"`
 	// Uncertain is set only by released versions, whose checkpoints must decode without loss.
 	Uncertain bool `json:"uncertain,omitempty"`
 	// BeganEmpty is set if the old volume had `x-jaco-from: none`. The new volume may have

@@ -31,13 +31,14 @@ import (
 // TestReviewAndPlanPredictRandomEdits compares "jaco audit review" and "jaco status plan" with a simulated cluster.
 func TestReviewAndPlanPredictRandomEdits(t *testing.T) {
 	const editsPerSeed = 10
-	seeds := 6
+	// Seed 17 removes a deployment beside an unrelated change that is held, and both wait for a second approval.
+	seeds := []int{0, 17, 1, 2, 3, 4}
 	if testing.Short() {
-		seeds = 2
+		seeds = seeds[:2]
 	}
 	seen := map[string]int{}
 	finished := 0
-	for seed := range seeds {
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(uint64(seed), 0))
 			f := newReviewedFleet(t, 1+seed%2, seen)
@@ -51,7 +52,7 @@ func TestReviewAndPlanPredictRandomEdits(t *testing.T) {
 		})
 	}
 	for _, result := range []string{"refused", "waits", effectStops, effectServes, effectInterrupts} {
-		if finished == seeds && seen[result] == 0 {
+		if finished == len(seeds) && seen[result] == 0 {
 			t.Errorf("no edit has the result %q: %v", result, seen)
 		}
 	}
@@ -490,8 +491,8 @@ func (f *reviewedFleet) effects(before map[string]cluster.Replica, interrupted m
 }
 
 var (
-	waitSentence    = regexp.MustCompile(`((?:\w+, )*\w+) waits: bob must approve it`)
-	startSentence   = regexp.MustCompile(`((?:\w+, )*\w+) starts with`)
+	waitSentence    = regexp.MustCompile(`((?:\w+, )*\w+(?: and \w+)?) waits?: bob must approve (?:it|them)`)
+	startSentence   = regexp.MustCompile(`((?:\w+, )*\w+(?: and \w+)?) starts? with`)
 	restartSentence = regexp.MustCompile(`In (\w+|(?:\w+, )*\w+ and \w+), ((?:\w+, )*\w+) ([^.]+)\.`)
 	toSingular      = strings.NewReplacer(
 		"restart,", "restarts,", "keep ", "keeps ", "their", "its", "stops", "stops", "stop", "stops",
@@ -503,7 +504,7 @@ func oneLine(text string) string { return strings.Join(strings.Fields(text), " "
 // namesInReview returns the deployments that are the subjects of a sentence.
 func namesInReview(sentence *regexp.Regexp, review string) (names []string) {
 	for _, match := range sentence.FindAllStringSubmatch(oneLine(review), -1) {
-		names = append(names, strings.Split(match[1], ", ")...)
+		names = append(names, strings.Split(strings.Replace(match[1], " and ", ", ", 1), ", ")...)
 	}
 	return names
 }
