@@ -76,12 +76,13 @@ func TestValuesKeyIsFrozen(t *testing.T) {
 		Path: "deployments/shop/a.sops.yaml",
 		Data: "a: {b: [text, 1, 1.5, true, null]}\nsops: {mac: m, lastmodified: '2027-01-01T00:00:00Z', age: [{recipient: r, enc: e}]}\n",
 	}
+	digests := secretDigests{hashesCiphertexts: true}
 	const want = "c25c1a84a585c71474cc1495a1b3e8d81a079b510f4a7b883de71c6398cf5022"
-	if got := hex.EncodeToString(file.valuesKey()); got != want {
+	if got := hex.EncodeToString(digests.fileKey(file)); got != want {
 		t.Errorf("the key is %s, want %s", got, want)
 	}
 	file.Data = strings.Replace(file.Data, "mac: m", "mac: n", 1)
-	if hex.EncodeToString(file.valuesKey()) == want {
+	if hex.EncodeToString(digests.fileKey(file)) == want {
 		t.Error("the key ignores the MAC")
 	}
 }

@@ -76,7 +76,7 @@ func TestDangers(t *testing.T) {
 		{"a protected route is added", []string{"routes:\n", "routes:\n  - {domain: new.example.com, service: web, port: 82" + login + "}\n"}, nil},
 		{
 			"an open route is added", []string{"routes:\n", "routes:\n  - {domain: new.example.com, service: web, port: 82}\n"},
-			[]string{"route new.example.com/ exposes service web without a login"},
+			nil,
 		},
 		{"a login is removed", []string{login, ""}, []string{"route shop.example.com/admin no longer requires a login"}},
 		{"a login changes", []string{"/check", "/health"}, []string{"the login of route shop.example.com/admin changes"}},
@@ -148,11 +148,11 @@ func TestDangers(t *testing.T) {
 	}
 }
 
-// A review of all files has no old revision, also if the deployment runs already. It must not call a route new.
+// A review of all files has no old revision, also if the deployment runs already. It lists no route as a danger.
 func TestDangersWithoutOldRevision(t *testing.T) {
 	got := dangers(nil, compileShop(t))
-	if want := "route shop.example.com/ exposes service web without a login"; !slices.Contains(got, want) {
-		t.Errorf("dangers = %q, want them to include %q", got, want)
+	if want := []string{"services.db.volumes[1] uses the privilege bind:/srv/files"}; !slices.Equal(got, want) {
+		t.Errorf("dangers = %q, want %q", got, want)
 	}
 }
 

@@ -31,9 +31,16 @@ func TestSignersChangeWholeAndByItem(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Change{
-		{FieldChange: desired.FieldChange{Field: "rules.0.paths.0", Old: "a", New: "b", Private: true}},
-		{FieldChange: desired.FieldChange{Field: "rules.0.signers", Old: "alice, bob", New: "alice", Private: true}},
-		{FieldChange: desired.FieldChange{Field: "rules.0.signers.1", Old: "bob", Private: true}, Redundant: true},
+		{FieldChange: desired.FieldChange{Field: "rules.0.paths.0", Old: "a", New: "b", Private: true}, IsInDiff: true},
+		{
+			FieldChange: desired.FieldChange{Field: "rules.0.signers", Old: "alice, bob", New: "alice", Private: true},
+			IsInDiff:    true,
+		},
+		{
+			FieldChange: desired.FieldChange{Field: "rules.0.signers.1", Old: "bob", Private: true},
+			IsInDiff:    true,
+			Redundant:   true,
+		},
 	}
 	if diff := cmp.Diff(want, r.Changes); diff != "" {
 		t.Errorf("changes (-want +got):\n%s", diff)

@@ -59,6 +59,7 @@ func newerBundle(t *testing.T) []byte {
 
 func TestOlderCLINamesBothVersions(t *testing.T) {
 	m := clitest.NewTeam(t, clitest.TeamRules(1))
+	m.Node.OnRefresh = nil // this version's verifier cannot read the later policy
 	node := newerNode{m.Node, newerBundle(t)}
 	server := rpc.NewServer(node, node)
 	server.Attach(node, node, node, node)

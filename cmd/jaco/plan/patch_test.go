@@ -190,17 +190,12 @@ func TestPatchGrantsMissingPrivileges(t *testing.T) {
 			entry := map[bool]string{false: "shop", true: "shop, environments: [staging]"}[l.environments != nil]
 			wantParts(t, patch, "+version: 2", "+  - {deployment: "+entry+`, privileges: ["pid:host"]}`, "!a/deployments/", "!prod]")
 			wantParts(t, notes, "weakens isolation", "jaco audit review . --sign")
-			onlyPolicy := clitest.Person{Confirm: func(question string) string {
-				if strings.Contains(question, "change of trust") {
-					return "y"
-				}
-				return "n"
-			}}
-			m.As("root").AtTerminal(t.Context(), onlyPolicy, "audit", "review", ".", "--sign")
-			wantParts(t, m.Sh("git show origin/main:trust.yaml"), "pid:host")
-			m.WantWaiting()
-			wantParts(t, m.Sh("git status --porcelain"), file)
-			wantCleanPlan(m)
+			m.Serve()
+			clitest.WantOnce(t, m.As("root").SignPrinted(notes), "[y/N]")
+			m.WantClean()
+			wantParts(t, m.Sh("git show origin/main~1:trust.yaml"), "pid:host")
+			m.WantWaiting(map[bool]string{false: "shop", true: "shop--staging"}[l.environments != nil])
+			wantParts(t, m.Run("", "status plan --offline --base HEAD~1"), "host_pid: true", "!Refused", "!error: ")
 		})
 	}
 }
@@ -244,6 +239,7 @@ func TestPatchRaisesForgottenVersion(t *testing.T) {
 			patch, notes := m.ApplyPatch("status plan --offline --patch")
 			wantParts(t, patch, "-version: 1\n+version: 2\n root:")
 			wantCleanPlan(m)
+			m.Serve()
 			m.As("root").SignPrinted(notes)
 			m.WantWaiting()
 		})

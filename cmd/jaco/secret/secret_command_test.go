@@ -206,6 +206,6 @@ func TestSecretLeavesFilesAndReadersToTheReview(t *testing.T) {
 	m := clitest.NewStagingTeam(t)
 	defer m.Deploy()()
 	const file = clitest.ProdFolder + "key.sops.txt"
-	wantParts(t, m.SetSecret("1", file+" --sign --yes"), "!Wrote", "carol", "can read the new file "+file, "Pushed")
-	wantParts(t, m.SetSecret("", "--rotate "+file+" --sign --yes"), "!Wrote", file+": encrypted again", "Pushed")
+	wantParts(t, m.SetSecret("1", file+" --sign --yes"), "!Wrote", file, "readers: alice, bob, carol", "Pushed")
+	wantParts(t, m.SetSecret("", "--rotate "+file+" --sign --yes"), "!Wrote", file, "encrypted again", "Pushed")
 }

@@ -49,7 +49,8 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 	if len(m.Node.Outdated) != 1 {
 		t.Errorf("outdated: %+v, want shop", m.Node.Outdated)
 	}
-	wantParts(t, m.SignPrinted(removed), "POSTGRES_PASSWORD: changed", "\n  sops edit deployments/shop/extra.sops.yaml\n")
+	wantParts(t, m.SignPrinted(removed), "shop is approved", "!restart",
+		"\n  sops edit deployments/shop/extra.sops.yaml\n")
 	m.WantWaiting()
 	m.WantClean()
 	wantParts(t, m.ReadableBy("dave")+m.Sh("cat .sops.yaml"), "!sops.env\n", "!sops.txt\n", "!"+clitest.SSHRecipient(m.Keys["dave"].Public), "# Everything else")
@@ -57,7 +58,7 @@ func TestSignerJoinsAndLeaves(t *testing.T) {
 		t.Errorf("trust.yaml differs in more than its version:\n%s", got)
 	}
 	wantParts(t, m.Run("", "audit review shop --head HEAD --base HEAD~3"), "dave can no longer read 5 secrets", "encrypted again", "!existing database")
-	wantParts(t, m.Run("", "status plan --offline --base HEAD~1"), "POSTGRES_PASSWORD: changed", "!existing database")
+	wantParts(t, m.Run("", "status plan --offline --base HEAD~1"), "no service changes", "!existing database")
 	wantParts(t, removed, "first change the password in the database")
 }
 

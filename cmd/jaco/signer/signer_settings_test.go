@@ -40,6 +40,7 @@ func TestSettingsArriveWithTheSecondSigner(t *testing.T) {
 			wantParts(t, m.Sh("cat trust.yaml"), "!"+combine, "!"+rollback)
 			out := m.AddSigner("dave", test.flags)
 			wantParts(t, out, test.want...)
+			m.Serve()
 			m.SignPrinted(out)
 			m.WantClean()
 			wantParts(t, m.Sh("cat trust.yaml"), test.want...)
