@@ -254,3 +254,14 @@ func TestPatchLimitsReach(t *testing.T) {
 		}
 	}
 }
+
+func TestPatchInAScriptNamesGitAdd(t *testing.T) {
+	const allow = "allow: [{deployment: shop, privileges: [\"pid:host\"]}]\n"
+	m := clitest.NewTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n"+allow)
+	m.As("root").Sh("git branch -qu origin/main")
+	m.Serve()
+	m.Edit(clitest.ShopFile, `s/^    image: .*/&\n    pid: host/`).Push()
+	const patch = "status plan --patch --sign"
+	wantParts(t, m.Run("", "bootstrap environment add shop staging"), "jaco "+patch)
+	wantParts(t, m.Run("", patch+" --yes"), "error: ", "the untracked file deployments/shop/env/", "`git add`")
+}
