@@ -1,4 +1,4 @@
-# trust.yaml:7: merges_approve: expected true or false, got "True"
+# trust.yaml:7: merges_approve: expected true or false in lower case, got "True"
 version: 1
 root: {signers: [alice]}
 signers:
