@@ -89,7 +89,7 @@ func receivesIngress(v *verified.View, r cluster.Replica) bool {
 
 // wanted reports whether the accepted revision declares any replicas of r's service.
 func (d *differ) wanted(r cluster.Replica) bool {
-	a := d.view.Deployments[r.Deployment]
+	a := d.view.Deployments[r.Deployment].Scaled()
 	if a == nil || a.Desired == nil {
 		return false
 	}

@@ -45,12 +45,14 @@ type ActionDetails struct {
 	Approves RunID
 	// BeganAt is the time of the plan that began the action, or zero.
 	BeganAt time.Time
+	// EndedAt is the time at which a later tag replaced an intervention, or zero.
+	EndedAt time.Time
 }
 
 // hasActionDetails reports whether any field is set.
 func (d *ActionDetails) hasActionDetails() bool {
 	return d.Service != "" || !d.Revision.IsZero() || d.Command != "" || d.Timeout != 0 || d.Need != 0 || len(d.Eligible) > 0 ||
-		d.Approves != RunID{} || !d.BeganAt.IsZero()
+		d.Approves != RunID{} || !d.BeganAt.IsZero() || !d.EndedAt.IsZero()
 }
 
 // Action returns the action that the tag requests or approves, or "" for a run or backup tag.
@@ -97,7 +99,10 @@ func (q *TagRequest) checkAction() error {
 	if q.Action() == "" || q.Revision.IsZero() || q.Job != "" || len(q.Volumes) > 0 || !q.BeganAt.IsZero() {
 		return fmt.Errorf("%w: the request is not a valid exec, restart or retry request", ErrInvalid)
 	}
-	if q.Action() == signing.ActionRetry || q.Action() == signing.ActionRollback {
+	if !q.EndedAt.IsZero() || q.Action().IsIntervention() && q.Intervention().Action == "" {
+		return fmt.Errorf("%w: the request is not a valid maintenance or scale request", ErrInvalid)
+	}
+	if signing.RequestKindOf(q.Tag).Target == "" {
 		return checkName("deployment", q.Deployment)
 	}
 	return checkKey(ServiceKey{q.Deployment, q.Service})
@@ -201,6 +206,8 @@ func (r *AuditRecord) describeAction(q *TagRequest) string {
 		return fmt.Sprintf("the tag %s was refused: %s", q.Tag, q.Refused)
 	case q.Approves != RunID{}:
 		kind, what = KindApproveExec, fmt.Sprintf("approved the command `%s` in %s/%s", q.Command, q.Deployment, q.Service)
+	case q.Action().IsIntervention():
+		kind, what = q.describeIntervention()
 	case q.Action() == signing.ActionRestart:
 		kind, what = KindRequestRestart, fmt.Sprintf("requested a restart of %s/%s", q.Deployment, q.Service)
 	case q.Action() == signing.ActionRetry:
@@ -219,6 +226,7 @@ func (w *encoder) actionDetails(v ActionDetails) *jacov1.ActionDetails {
 	return &jacov1.ActionDetails{
 		Service: w.text(v.Service), Revision: w.hash(v.Revision), Command: w.text(v.Command), TimeoutNanoseconds: int64(v.Timeout),
 		Need: int64(v.Need), Eligible: v.Eligible, Approves: w.digest(v.Approves), BeganAt: w.time(v.BeganAt),
+		EndedAt: w.time(v.EndedAt),
 	}
 }
 
@@ -226,6 +234,7 @@ func (r *decoder) actionDetails(m *jacov1.ActionDetails) ActionDetails {
 	return ActionDetails{
 		Service: m.GetService(), Revision: r.hash(m.GetRevision()), Command: m.GetCommand(), Timeout: time.Duration(m.GetTimeoutNanoseconds()),
 		Need: int(m.GetNeed()), Eligible: m.GetEligible(), Approves: r.digest(m.GetApproves()), BeganAt: r.time(m.GetBeganAt()),
+		EndedAt: r.time(m.GetEndedAt()),
 	}
 }
 

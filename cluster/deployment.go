@@ -55,6 +55,9 @@ func (t *applier) dropDeployment(name string) error {
 		return fmt.Errorf("%w: no deployment %q to drop", ErrConflict, name)
 	}
 	t.changed = true
+	if err := t.endInterventions(name); err != nil {
+		return err
+	}
 	return deployments().drop(t.tables, name)
 }
 

@@ -97,7 +97,10 @@ func (c *RequestRun) apply(t *applier) error {
 	}
 	q.Replica, q.CreatedAt, q.CreateIndex, q.ModifyIndex = "", t.now, t.index, t.index
 	t.changed = true
-	return tagRequests().put(t.tables, q)
+	if err := tagRequests().put(t.tables, q); err != nil || !q.Action().IsIntervention() || q.Refused != "" {
+		return err
+	}
+	return t.settleIntervention(&q)
 }
 
 // beginRun records r as the run for its request, if it has one. A request gets a second run only if

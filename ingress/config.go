@@ -65,6 +65,8 @@ type Target struct {
 	LocalFirst bool           // prefer replicas on this node
 	Backends   []Backend
 	Replacing  bool // see edgestate.Route.Replacing
+	// Maintenance is set while no client may reach the service. All its backends are then stopping.
+	Maintenance bool
 }
 
 // Route is an HTTP route.
@@ -157,6 +159,9 @@ func Build(state *edgestate.State) Config {
 			Deployment: edge.Deployment, Service: route.Service, Allow: route.Allow, LocalFirst: route.LocalFirst,
 			Backends: backends[first:len(backends):len(backends)], Replacing: edge.Replacing,
 		}
+		if edge.Maintenance {
+			target.startMaintenance()
+		}
 		if route.Listen != 0 {
 			config.Streams = append(config.Streams, Stream{
 				Target: target, Listen: route.Listen, IdleTimeout: route.IdleTimeout, ProxyProtocol: route.ProxyProtocol,
@@ -172,6 +177,18 @@ func Build(state *edgestate.State) Config {
 		})
 	}
 	return config
+}
+
+// startMaintenance treats the backends like replicas that stop. Requests in flight can finish, but a tunnel such as a
+// WebSocket is closed, because its client could keep writing.
+func (t *Target) startMaintenance() {
+	t.Maintenance = true
+	t.Replacing = false
+	for i := range t.Backends {
+		t.Backends[i].Ready = false
+		t.Backends[i].Stopping = true
+		t.Backends[i].Drain = 0
+	}
 }
 
 // newBackend converts a backend for the ingress of the given node.
@@ -201,7 +218,8 @@ func (c *Config) Serves() bool {
 }
 
 func (t *Target) equal(o *Target) bool {
-	return t.admitsLike(o) && t.LocalFirst == o.LocalFirst && t.Replacing == o.Replacing && slices.Equal(t.Backends, o.Backends)
+	return t.admitsLike(o) && t.LocalFirst == o.LocalFirst && t.Replacing == o.Replacing &&
+		t.Maintenance == o.Maintenance && slices.Equal(t.Backends, o.Backends)
 }
 
 func (r *Route) equal(o *Route) bool {

@@ -127,6 +127,10 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 			x.pool = cmp.Or(t.poolFor(r, &m), x.pool)
 		}
 	}
+	if config.Maintenance {
+		serveUnavailable(w, found)
+		return nil
+	}
 	if config.MaxBody > 0 && r.ContentLength > config.MaxBody {
 		return caddyhttp.Error(http.StatusRequestEntityTooLarge, &http.MaxBytesError{Limit: config.MaxBody})
 	}
@@ -187,7 +191,7 @@ func (h *handler) redirect(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusPermanentRedirect)
 }
 
-// serveUnavailable responds with 503 for a service that has no ready replica.
+// serveUnavailable responds with 503 for a service that has no ready replica, or is in maintenance.
 func serveUnavailable(w http.ResponseWriter, found *route) {
 	if options := found.config.Options; options != nil && options.UnavailablePage.ContentType != "" {
 		serveUnavailablePage(w, &options.UnavailablePage)
@@ -197,6 +201,10 @@ func serveUnavailable(w http.ResponseWriter, found *route) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(http.StatusServiceUnavailable)
+	if found.config.Maintenance {
+		_, _ = fmt.Fprintln(w, "This service is down for maintenance. Please try again later.")
+		return
+	}
 	_, _ = fmt.Fprintf(w, "503: %s (%s of %s)\n", found.pool.emptyReason(), found.config.Service, found.config.Deployment) // the client may have disconnected
 }
 

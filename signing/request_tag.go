@@ -25,6 +25,9 @@ const (
 	ActionRestart  Action = "restart"  // restarts a service
 	ActionRetry    Action = "retry"    // retries a failed revision
 	ActionRollback Action = "rollback" // returns to the previous revision, to which the tag points
+
+	ActionMaintenance Action = "maintenance" // starts or ends maintenance; see Intervention
+	ActionScale       Action = "scale"       // sets or resets the replica count of a service
 )
 
 // ApprovalSeparator follows the name of an exec tag in the names of the tags that approve it.
@@ -35,9 +38,11 @@ type RequestKind struct {
 	Action Action
 	// Target is "JOB" or "SERVICE" if the tag's name has such a part after the deployment, or "".
 	Target string
+	// Value describes the part of the name that follows the target, or is "" if there is no such part.
+	Value string
 	// HasCommand is set if the tag's message is a Command. Such a request needs as many signers as a
 	// change of the compose files. Other requests run only approved content, and need one signer, except
-	// as described at Trust.SignedRollback.
+	// as described at Trust.EmergencyApprovals.
 	HasCommand bool
 	// BindsContent is set if the request is valid only for the deployment's content at the tagged
 	// commit.
@@ -53,6 +58,8 @@ func RequestKinds() []RequestKind {
 		{Action: ActionRestart, Target: "SERVICE"},
 		{Action: ActionRetry, BindsContent: true},
 		{Action: ActionRollback, BindsContent: true},
+		{Action: ActionMaintenance, Value: "on|off"},
+		{Action: ActionScale, Target: "SERVICE", Value: "COUNT|off"},
 	}
 }
 
@@ -79,10 +86,11 @@ type RequestTag struct {
 	Deployment string
 	Service    string // the service or job; empty if the kind has no Target
 	// Approves is the name of the exec tag that this tag approves. It is empty for a request.
-	Approves string
-	Commit   Hash      // the tagged commit
-	Time     time.Time // by the tagger's clock
-	Command  Command   // only for ActionExec
+	Approves     string
+	Commit       Hash         // the tagged commit
+	Time         time.Time    // by the tagger's clock
+	Command      Command      // only for ActionExec
+	Intervention Intervention // only for ActionMaintenance and ActionScale
 	// Malformed is the problem with the tag's name, object or message, or nil. Such a tag still has
 	// a signer and an ID, so that its refusal can be recorded.
 	Malformed error
@@ -100,35 +108,51 @@ func DecodeRequestTag(data []byte) (*RequestTag, error) {
 		return nil, err
 	}
 	r := &RequestTag{ID: sha256.Sum256(tag.Payload), Name: tag.Name, Commit: tag.Object, Time: tag.Tagger.Time.UTC(), tag: tag}
-	r.Malformed = r.parse(RequestKindOf(tag.Name))
+	r.Malformed = r.parse()
 	return r, nil
 }
 
 // parse sets the fields that come from the tag's name and message.
-func (r *RequestTag) parse(kind RequestKind) (err error) {
-	if r.Action = kind.Action; r.Action == "" {
-		return malformed("tag %q: expected the name of a request, such as run/DEPLOYMENT/JOB/NAME", clip([]byte(r.Name)))
-	}
-	name := r.Name
-	if request, _, approves := strings.Cut(name, ApprovalSeparator); approves && kind.HasCommand {
-		name, r.Approves = request, request
-	}
-	pattern := path.Join(string(r.Action), "DEPLOYMENT", kind.Target, "NAME")
-	want := strings.Count(pattern, "/") + 1
-	parts := strings.SplitN(name, "/", want)
-	if r.Deployment = parts[1]; len(parts) != want || slices.Contains(parts, "") {
-		return malformed("tag %q: expected the name %s", clip([]byte(r.Name)), pattern)
-	}
-	if kind.Target != "" {
-		r.Service = parts[2]
+func (r *RequestTag) parse() (err error) {
+	if err := r.parseName(r.Name); err != nil {
+		return err
 	}
 	if r.tag.Type != CommitObject {
 		return malformed("tag %q points to a %s, not to a commit", clip([]byte(r.Name)), r.tag.Type)
 	}
-	if kind.HasCommand {
+	if RequestKindOf(r.Name).HasCommand {
 		r.Command, err = parseCommand(r.tag.Message)
 	}
 	return err
+}
+
+// parseName sets the fields that come from the tag's name.
+func (r *RequestTag) parseName(whole string) (err error) {
+	kind := RequestKindOf(whole)
+	if r.Action = kind.Action; r.Action == "" {
+		return malformed("tag %q: expected the name of a request, such as run/DEPLOYMENT/JOB/NAME", clip([]byte(whole)))
+	}
+	name := whole
+	if request, _, approves := strings.Cut(name, ApprovalSeparator); approves && kind.HasCommand {
+		name = request
+		r.Approves = request
+	}
+	pattern := path.Join(string(r.Action), "DEPLOYMENT", kind.Target, kind.Value, "NAME")
+	want := strings.Count(pattern, "/") + 1
+	parts := strings.SplitN(name, "/", want)
+	if r.Deployment = parts[1]; len(parts) != want || slices.Contains(parts, "") {
+		return malformed("tag %q: expected the name %s", clip([]byte(whole)), pattern)
+	}
+	if kind.Target != "" {
+		r.Service = parts[2]
+	}
+	if !r.Action.IsIntervention() {
+		return nil
+	}
+	if r.Intervention, err = parseIntervention(r.Action, r.Service, parts[want-2]); err != nil {
+		return malformed("tag %q: %v", clip([]byte(whole)), err)
+	}
+	return nil
 }
 
 // TagSigner returns the listed signer who signed a tag of any kind. The signature may be valid
@@ -162,8 +186,12 @@ func (t *Trust) SignedRequest(a *RequestTag, src Source, folder string, tree Has
 		return Requirement{}, err
 	}
 	r, err := t.requestRequirement(a.Action, who.Signer, paths, now)
-	if err == nil && !RequestKindOf(a.Name).HasCommand {
+	switch {
+	case err != nil, RequestKindOf(a.Name).HasCommand:
+	case !a.Action.IsIntervention():
 		r.Need = 1
+	case t.EmergencyApprovals > 0:
+		r.Need = min(r.Need, t.EmergencyApprovals)
 	}
 	return r, err
 }

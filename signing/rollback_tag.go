@@ -65,23 +65,14 @@ func RollbackOptionsOf(tag string) (o RollbackOptions) {
 
 // SignedRollback is SignedRequest for a rollback from the content "tree" to the content "target".
 //
-// With rollback_approvals in trust.yaml, that many signers of the compose files are enough. A downgrade includes a
-// rollback, so
-// it must meet both that field and downgrade_approvals. Without the field, a rollback needs the same signers as a
-// commit that changes the compose files and reverts every file that differs.
+// If trust.yaml says how many signers of the compose files are enough, the rollback needs no others. Otherwise it needs
+// the same signers as a commit that changes the compose files and reverts every file that differs.
 func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, target Hash, now time.Time) (Requirement, error) {
 	r, err := t.SignedRequest(a, src, folder, tree, now)
 	if err != nil {
 		return r, err
 	}
-	field := "rollback_approvals"
-	enough := t.RollbackApprovals
-	if RollbackOptionsOf(a.Name).Downgrade && enough > 0 {
-		field = "downgrade_approvals"
-		if enough = t.DowngradeApprovals; enough > 0 {
-			enough = max(enough, t.RollbackApprovals)
-		}
-	}
+	enough := t.rollbackApprovals(RollbackOptionsOf(a.Name))
 	paths := r.Paths
 	if enough == 0 && !tree.IsZero() && !target.IsZero() {
 		files, err := newHistory(src).changedFiles(path.Join(deployDir, folder), tree, target)
@@ -93,11 +84,25 @@ func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, t
 		}
 	}
 	if r, err = t.requestRequirement(a.Action, r.Have[0], paths, now); err != nil {
-		return r, fmt.Errorf("%w; with %s in trust.yaml, the signers of the compose files may roll back every file", err,
-			field)
+		return r, fmt.Errorf("%w; with emergency_approvals in trust.yaml, "+
+			"the signers of the compose files may roll back every file", err)
 	}
 	if enough > 0 {
 		r.Need = min(r.Need, enough)
 	}
 	return r, nil
+}
+
+// rollbackApprovals returns the number of signers that trust.yaml sets for a rollback, or 0. A downgrade includes a
+// rollback, so it must meet both of the older fields.
+func (t *Trust) rollbackApprovals(options RollbackOptions) int {
+	switch {
+	case t.EmergencyApprovals > 0:
+		return t.EmergencyApprovals
+	case !options.Downgrade:
+		return t.RollbackApprovals
+	case t.RollbackApprovals == 0 || t.DowngradeApprovals == 0:
+		return 0
+	}
+	return max(t.RollbackApprovals, t.DowngradeApprovals)
 }

@@ -29,6 +29,8 @@ func TestApprovalsOfADowngrade(t *testing.T) {
 		"":                       {revert, revert},
 		"rollback_approvals: 1":  {1, revert}, // as in a policy of release 0.7
 		"downgrade_approvals: 1": {revert, revert},
+		"emergency_approvals: 1": {1, 1},
+		"rollback_approvals: 1\nemergency_approvals: 2": {2, 2},
 		"rollback_approvals: 1\ndowngrade_approvals: 1": {1, 1},
 		"rollback_approvals: 1\ndowngrade_approvals: 2": {1, 2},
 		"rollback_approvals: 2\ndowngrade_approvals: 1": {2, 2},
@@ -43,7 +45,7 @@ func TestApprovalsOfADowngrade(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if (RulesRelease7.checkPolicy(trust) == nil) != (trust.DowngradeApprovals == 0) {
+		if (RulesRelease7.checkPolicy(trust) == nil) != (trust.DowngradeApprovals+trust.EmergencyApprovals == 0) {
 			t.Errorf("%q: the earlier rules must refuse only the new field", fields)
 		}
 		for name, need := range map[string]int{"rollback/shop/1": want.rollback,

@@ -33,6 +33,7 @@ const (
 	RulesRelease8
 	// RulesRelease9 backs up production's data by default, also before an update. It refuses a revision
 	// that adds a desired.Risk. It adds Withdrawal, and combines no change of auth or allow with another change.
+	// It adds Trust.EmergencyApprovals.
 	RulesRelease9
 
 	// RulesNewest is the version that applies to a new claim.
@@ -153,6 +154,8 @@ type procedure interface {
 // A history that was verified under those rules must keep that verdict.
 func (r Rules) checkPolicy(t *Trust) error {
 	switch {
+	case t.EmergencyApprovals > 0 && r < RulesRelease9:
+		return errNewField("emergency_approvals")
 	case t.DowngradeApprovals > 0 && r < RulesRelease8:
 		return errNewField("downgrade_approvals")
 	case t.release7Field != "" && r < RulesRelease7:

@@ -104,8 +104,10 @@ type Trust struct {
 	// UnsignedWait is set if a commit without a valid signature is a change with no approvals.
 	// Otherwise such a commit is refused.
 	UnsignedWait bool
-	// RollbackApprovals is the highest number of signers that a rollback tag needs, or 0 if the field
-	// is not set; see SignedRollback.
+	// EmergencyApprovals is the highest number of signers that a maintenance, scale or rollback tag needs. If it is 0,
+	// such a tag needs as many signers as a commit with the same effect.
+	EmergencyApprovals int
+	// RollbackApprovals is EmergencyApprovals for a rollback only. It applies if that field is not set.
 	RollbackApprovals int
 	// DowngradeApprovals is RollbackApprovals for a tag with RollbackOptions.Downgrade.
 	DowngradeApprovals int

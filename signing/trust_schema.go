@@ -27,11 +27,13 @@ var trustSchema = yamlschema.Mapping(yamlschema.Fields{
 		About("With first-parent, commits on merged side branches need no signature. The default is every-commit."),
 	"unsigned_commits": yamlschema.Words("refuse", "wait").
 		About("With wait, a commit without a valid signature delays only the deployments that it changes. The default is refuse, which stops syncing."),
+	"emergency_approvals": numberSchema.
+		About("How many approvers of a deployment must sign maintenance, a replica count or a rollback. " +
+			"By default, these need the same approvals as a commit."),
 	"rollback_approvals": numberSchema.
-		About("How many approvers of a deployment must sign a rollback tag. By default, a rollback needs the same approvals as a revert."),
+		About("Like emergency_approvals, but only for a rollback. It has no effect if that field is set."),
 	"downgrade_approvals": numberSchema.
-		About("How many approvers must sign a rollback tag that returns a web service with a volume to its old image. " +
-			"By default, that needs the same approvals as a revert."),
+		About("Like rollback_approvals, for a rollback that returns a web service with a volume to its old image."),
 	"combine_approvals": flagSchema.
 		About("If true, an approved change still counts after other approved changes, if they merge cleanly. Changes that were reviewed apart then run together."),
 	"cloud_metadata": yamlschema.Words("open", "restricted").

@@ -59,6 +59,12 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 		}
 		r.trust.newField = "rollback_approvals"
 	}
+	if n := top["emergency_approvals"]; n != nil {
+		var err error
+		if r.trust.EmergencyApprovals, err = number(n, "emergency_approvals"); err != nil {
+			return err
+		}
+	}
 	if n := top["downgrade_approvals"]; n != nil {
 		var err error
 		if r.trust.DowngradeApprovals, err = number(n, "downgrade_approvals"); err != nil {

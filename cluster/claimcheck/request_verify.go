@@ -72,6 +72,11 @@ func (c *RequestCheck) Verify(tag *signing.RequestTag) (cluster.TagRequest, erro
 	if signing.RequestKindOf(tag.Name).HasCommand {
 		q.Command, q.Timeout, q.Need, q.Eligible = tag.Command.Line, tag.Command.Timeout, signed.Need, signed.Eligible
 	}
+	if tag.Action.IsIntervention() {
+		q.Need = signed.Need
+		q.Eligible = signed.Eligible
+		q.Revision = tag.Commit
+	}
 	return q, CheckTagTime(tag.Time, c.Time, c.Slack)
 }
 
@@ -89,7 +94,8 @@ func (c *RequestCheck) VerifyRecord(q *cluster.TagRequest) (tag *signing.Request
 		!q.SignedAt.Equal(want.SignedAt) || q.Command != want.Command || q.Timeout != want.Timeout || (q.Approves == cluster.RunID{}) != (tag.Approves == "") {
 		return nil, 0, fmt.Errorf("the request does not match its tag %s, signed by %s", want.Tag, want.Signer)
 	}
-	if tag.Action == signing.ActionRollback && (q.Revision != want.Revision || q.Need < want.Need) {
+	countsSigners := tag.Action == signing.ActionRollback || tag.Action.IsIntervention()
+	if countsSigners && (q.Revision != want.Revision || q.Need < want.Need) {
 		return nil, 0, fmt.Errorf("tag %s is for revision %s, and needs %d signers", want.Tag, want.Revision.Short(), want.Need)
 	}
 	if signing.RequestKindOf(tag.Name).BindsContent && !c.HasContentOf(q.Deployment, tag.Commit, q.Revision) {

@@ -24,6 +24,8 @@ type Route struct {
 	// Replacing is set while the scheduler replaces a replica of the service as planned, and not after a
 	// crash or the loss of a node. The ingress then holds the requests that no backend accepts.
 	Replacing bool `json:"replacing,omitempty"`
+	// Maintenance is set while no client may reach the backends.
+	Maintenance bool `json:"maintenance,omitempty"`
 }
 
 // Backend is a replica that a route can send requests to.
@@ -112,7 +114,7 @@ func (b *builder) routes(deployment string) []Route {
 	out := make([]Route, len(a.Desired.Routes))
 	for i := range out {
 		route := &a.Desired.Routes[i]
-		out[i] = Route{Deployment: deployment, Route: *route}
+		out[i] = Route{Deployment: deployment, Route: *route, Maintenance: a.InMaintenance()}
 		if route.RedirectTo() == "" {
 			out[i].Backends = pools.withLastResort(route, pools.keepEarlierPorts(route, pools.backendsFor(route)))
 			out[i].Replacing = pools.replacing[route.Service]

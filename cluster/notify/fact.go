@@ -149,6 +149,7 @@ func channelFacts(in input) []fact {
 	}
 	for i := range in.status.Deployments {
 		facts = append(facts, deploymentFacts(&in, &in.status.Deployments[i])...)
+		facts = append(facts, interventionFacts(&in.status.Deployments[i])...)
 		facts = append(facts, missingURLFacts(&in.status.Deployments[i])...)
 	}
 	facts = append(facts, faultFacts(&in)...)

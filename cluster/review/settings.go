@@ -82,6 +82,7 @@ var policyDangers = map[string]string{
 	"rules":               "the approval rules change",
 	"allow":               "the privileges of deployments change",
 	"cluster_sections":    "the signers of guarded sections of cluster.yaml change",
+	"emergency_approvals": "the number of approvals for maintenance, scaling and rollbacks changes",
 	"rollback_approvals":  "the number of approvals for a rollback changes",
 	"downgrade_approvals": "the number of approvals changes that can start an old image on a web service's present data",
 	"combine_approvals":   "combine_approvals changes, which lets separately reviewed changes run together without a new approval",

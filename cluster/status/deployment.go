@@ -73,8 +73,9 @@ type Deployment struct {
 	FailedReplica *FailedReplica `json:"failed_replica,omitempty"`
 	// Rollback is set if an earlier revision has run.
 	Rollback *Rollback `json:"rollback,omitempty"`
-	// Actions lists the exec, restart, retry and rollback tags that are pending or from the last day, newest
-	// first.
+	// Interventions lists the maintenance and the replica counts that tags have put in force.
+	Interventions []Intervention `json:"interventions,omitempty"`
+	// Actions lists the tags for actions that are pending or from the last day, newest first.
 	Actions []Action `json:"actions,omitempty"`
 	// Requests is set if the leader has counted requests in the last two minutes.
 	Requests *Requests `json:"requests,omitempty"`
@@ -218,11 +219,11 @@ type FailedReplica struct {
 	ID      string `json:"id"`
 }
 
-// Action describes an accepted exec, restart, retry or rollback tag.
+// Action describes an accepted request tag, except a run or backup tag.
 type Action struct {
 	Tag     string         `json:"tag"`
 	Action  signing.Action `json:"action"`
-	Service string         `json:"service"` // "" for a retry or a rollback
+	Service string         `json:"service"` // "" for an action on the whole deployment
 	Signers []string       `json:"signers"`
 	State   TagState       `json:"state"`
 	Reason  string         `json:"reason"`

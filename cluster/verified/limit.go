@@ -63,9 +63,11 @@ func (v *View) Limits(deployment, service string) []Limit {
 		if spec == nil {
 			continue
 		}
-		limits = append(limits, LimitOf(spec))
-		if spec.Rollback != nil && a != v.Deployments[deployment] {
-			limits = append(limits, LimitOf(spec.GoingBack()))
+		for _, s := range slices.Compact([]*desired.Service{spec, a.Scaled().Desired.Service(service)}) {
+			limits = append(limits, LimitOf(s))
+			if s.Rollback != nil && a != v.Deployments[deployment] {
+				limits = append(limits, LimitOf(s.GoingBack()))
+			}
 		}
 	}
 	return limits

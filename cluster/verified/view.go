@@ -43,9 +43,11 @@ type View struct {
 	TrustUnreadable bool
 	// ImageTagRules lists the rules of trust.yaml that let a forge change image tags.
 	ImageTagRules []signing.ImageTagRule
-	// DowngradesNeedTeam lists the deployments that only several signers can downgrade, because trust.yaml does not say
-	// how many are enough. It is sorted.
-	DowngradesNeedTeam []string
+	// EmergenciesNeedTeam lists the deployments for which status offers emergency_approvals. It is sorted.
+	EmergenciesNeedTeam []string
+	// Intervened lists the deployments that have Accepted.Interventions, as of the raft index InterventionsIndex.
+	Intervened         []string
+	InterventionsIndex uint64
 	// StaleRecoveryKeys holds the indexes in backup.recovery_keys of the keys that belong to a former signer, that a
 	// signer has replaced, or that trust.yaml revokes.
 	StaleRecoveryKeys []int
@@ -261,6 +263,8 @@ type Accepted struct {
 	// PathDates holds the date of the first revision that mounted each host path. It is nil for revisions that
 	// were accepted before release 0.4.
 	PathDates PathDates
+	// Interventions is the same in all revisions of a deployment.
+	Interventions []Intervention
 	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
 	// replicas may have to be restarted during a rollout. The other retained revisions are linked in
 	// the same way; see InUse.

@@ -35,18 +35,18 @@ func TestViewListsDowngradesThatNeedTheTeam(t *testing.T) {
 	}
 	b.claim(b.commit(b.alice, files), nil)
 	b.claim(b.commit(b.alice, map[string]string{"trust.yaml": team, "keys/bob.pub": b.mallory.Public}), nil)
-	if got := b.View().DowngradesNeedTeam; !slices.Equal(got, []string{"shop"}) {
+	if got := b.View().EmergenciesNeedTeam; !slices.Equal(got, []string{"shop"}) {
 		t.Errorf("without the field, the list is %v", got)
 	}
 	if reason := b.View().Deployments["shop"].Outdated.Reason; !strings.Contains(reason, "cannot be rolled back") {
 		t.Errorf("after a stricter rule, the reason is: %s", reason)
 	}
 
-	decided := strings.Replace(team, "version: 2", "version: 3", 1) + "downgrade_approvals: 2\n"
+	decided := strings.Replace(team, "version: 2", "version: 3", 1) + "emergency_approvals: 2\n"
 	change := b.commit(b.alice, map[string]string{"trust.yaml": decided})
 	b.tag(b.mallory, "approve/trust/1", change)
 	b.claim(change, nil)
-	if got := b.View().DowngradesNeedTeam; len(got) > 0 {
+	if got := b.View().EmergenciesNeedTeam; len(got) > 0 {
 		t.Errorf("with the field, the list is %v", got)
 	}
 }

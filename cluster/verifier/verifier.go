@@ -98,6 +98,9 @@ type Verifier struct {
 	// objects that it found neither in the state nor in a segment.
 	collected  cluster.Segment
 	unarchived map[signing.Hash]bool
+	// interventionTags holds the interventions that the state had in force at the version interventionsOf. They are not verified.
+	interventionTags []cluster.TagRequest
+	interventionsOf  cluster.Version
 
 	mu          sync.Mutex // guards the fields below
 	record      *Record
@@ -348,7 +351,7 @@ func (v *Verifier) followLog(ctx context.Context, snapshot *claimLog) error {
 	if err := v.reconsider(snapshot); err != nil {
 		return err
 	}
-	if isOutdated(v.View(), v.config.State.Read(), v.config.Now) {
+	if now := v.config.State.Read(); v.hasOtherInterventions(now) || isOutdated(v.View(), now, v.config.Now) {
 		if err := v.publish(v.Record(), nil); err != nil {
 			return err
 		}

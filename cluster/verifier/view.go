@@ -67,6 +67,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.viewOutdated(view, &record)
 	blockRollbacksAfterTakeOver(view)
 	blockRollbacksToLostPorts(view)
+	v.addInterventions(view, &record, v.config.State.Read())
 	view.Found = foundData(view, v.config.State.Read())
 	view = view.WithDefaultBackups(defaultRecoveryKeys(v.config.Objects, &record))
 	view = withoutReplaced(view, v.config.State.Read(), v.config.Now)

@@ -56,8 +56,11 @@ func followRequest(ctx context.Context, client *rpc.Client, tag string, timeout 
 		printOutput(ctx, client, &last, out)
 	}
 	noun := string(signing.RequestKindOf(tag).Action)
-	if noun == string(signing.ActionExec) {
+	switch action := signing.Action(noun); {
+	case action == signing.ActionExec:
 		noun = "command"
+	case action.IsIntervention():
+		noun = "change"
 	}
 	switch {
 	case !errors.Is(err, cli.ErrStopWatch):

@@ -29,6 +29,8 @@ type reviewFlags struct {
 	to                              string
 	restart, retry, backup, hasExec bool
 	exec                            string
+	maintenance, resume, hasScale   bool
+	replicas                        int
 	timeout                         time.Duration
 	withdraw                        bool
 	promoteFrom, revision           string
@@ -43,7 +45,7 @@ type mode struct {
 }
 
 const (
-	requestConflict  = "only one of --restart, --retry, --backup, --exec, --rollback and --head can be used"
+	requestConflict  = "only one action, such as --restart, --rollback or --head, can be used"
 	rollbackConflict = "--rollback requires a deployment, and cannot be combined with --head"
 	withdrawConflict = "--withdraw cannot be combined with another action or --output"
 	editsConflict    = `"." cannot be combined with another action, --head or --output`
@@ -59,6 +61,9 @@ func (f *reviewFlags) modes() []mode {
 		{isSet: f.retry, conflict: requestConflict, parse: f.requestParser(signing.ActionRetry)},
 		{isSet: f.backup, conflict: requestConflict, parse: f.requestParser(signing.ActionBackup)},
 		{isSet: f.hasExec, conflict: requestConflict, parse: f.requestParser(signing.ActionExec), takesService: true},
+		{isSet: f.maintenance, conflict: requestConflict, parse: f.parseIntervention},
+		{isSet: f.hasScale, conflict: requestConflict, parse: f.parseIntervention, takesService: true},
+		{isSet: f.resume, conflict: requestConflict, parse: f.parseIntervention, takesService: true},
 		{isSet: f.withdraw, conflict: withdrawConflict, parse: f.parseWithdrawal},
 		{isSet: f.promoteFrom != "", conflict: releaseConflict, parse: f.parseRelease},
 		{isSet: f.name == editsArgument, conflict: editsConflict, parse: f.parseEdits},
@@ -77,7 +82,7 @@ func (f *reviewFlags) selectTask() (task, error) {
 		}
 	}
 	if f.service != "" && !selected.takesService {
-		return nil, cli.Usagef("only --restart, --exec and --downgrade take a service")
+		return nil, cli.Usagef("only --restart, --exec, --scale, --resume and --downgrade take a service")
 	}
 	t, err := selected.parse()
 	if err != nil {
@@ -148,6 +153,24 @@ func (f *reviewFlags) requestParser(action signing.Action) func() (task, error) 
 		}
 		return q, nil
 	}
+}
+
+func (f *reviewFlags) parseIntervention() (task, error) {
+	switch {
+	case f.name == "":
+		return nil, cli.Usagef("--maintenance, --scale and --resume require a deployment")
+	case f.hasScale && f.service == "":
+		return nil, cli.Usagef("--scale requires DEPLOYMENT/SERVICE")
+	case f.replicas < 0:
+		return nil, cli.Usagef("--scale requires 0 or more replicas")
+	case isEncoded(f.output):
+		return nil, cli.Usagef("--maintenance, --scale and --resume cannot be combined with --output %s", f.output)
+	}
+	o := signing.Intervention{Action: signing.ActionMaintenance, Service: f.service, Replicas: f.replicas, Ends: f.resume}
+	if f.service != "" {
+		o.Action = signing.ActionScale
+	}
+	return interventionTask{o}, nil
 }
 
 func (f *reviewFlags) parseWithdrawal() (task, error) {

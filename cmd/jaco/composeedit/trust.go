@@ -43,6 +43,15 @@ func AddSetting(text []byte, name, value string) (edited []byte, isAdded bool, e
 	return edited, isAdded, err
 }
 
+// RemoveSettings removes top-level fields from a trust.yaml, if the file has them.
+func RemoveSettings(text []byte, names ...string) ([]byte, error) {
+	return edit(text, func(d *document) {
+		for _, name := range names {
+			d.remove(d.root, name)
+		}
+	})
+}
+
 // TrustVersion returns the version in a trust.yaml.
 func TrustVersion(text []byte) (int, error) {
 	_, version, err := findVersion(text)

@@ -240,7 +240,7 @@ func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags 
 		return err
 	}
 	if t.Deployment == signing.TrustUnit && len(job.clusters[0].refused) == 0 {
-		job.addsDowngrades = slices.ContainsFunc(st.Cluster.WarningDetails, func(w status.Warning) bool {
+		job.addsEmergencyApprovals = slices.ContainsFunc(st.Cluster.WarningDetails, func(w status.Warning) bool {
 			return w.Code == status.CodeDowngradeNeedsTeam
 		})
 	}
@@ -340,8 +340,8 @@ type patchJob struct {
 	otherWaits []dryrun.DataWait
 	// scope is nil if the problems are already limited to a deployment that the user has named.
 	scope *patchScope
-	// addsDowngrades is set if the patch adds downgrade_approvals.
-	addsDowngrades bool
+	// addsEmergencyApprovals is set if the patch adds emergency_approvals.
+	addsEmergencyApprovals bool
 	// limitsReach is set if the patch may limit the reach of the previews in scope.folder.
 	limitsReach bool
 }
@@ -413,7 +413,7 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 		chosen = nil
 		steps = append(steps, "This patch edits only trust.yaml, because a problem above needs your choice. Apply it first.", retry)
 	}
-	if j.addsDowngrades {
+	if j.addsEmergencyApprovals {
 		more, err := j.patchPolicy(ctx)
 		if err != nil {
 			return err
@@ -479,9 +479,9 @@ func (j *patchJob) requireCommits(ctx context.Context, hashes []string) error {
 	return j.tree.requireCommits(ctx, hashes)
 }
 
-// patchPolicy adds downgrade_approvals to trust.yaml, increases its version, and returns a description of each edit.
+// patchPolicy adds emergency_approvals to trust.yaml, increases its version, and returns a description of each edit.
 func (j *patchJob) patchPolicy(ctx context.Context) ([]string, error) {
-	steps, err := patchDowngradeApprovals(j.tree)
+	steps, err := patchEmergencyApprovals(j.tree)
 	if err != nil || len(steps) == 0 {
 		return nil, err
 	}

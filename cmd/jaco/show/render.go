@@ -55,6 +55,12 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		return err
 	}
 	renderPreviews(out, folders)
+	for i := range st.Deployments {
+		if len(st.Deployments[i].Interventions) > 0 {
+			fmt.Fprintln(out)
+			renderInterventions(out, &st.Deployments[i])
+		}
+	}
 	writer := newProblemWriter(out, wide)
 	grouped := renderPendingGroups(out, st, wide)
 	for _, d := range slices.Concat(folders...) {
@@ -281,6 +287,7 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 		terminal.Paint(string(d.Sync), syncCell(d.Sync).Colour, colours), terminal.Paint(string(d.Health), healthCell(d.Health).Colour, colours),
 		runs, terminal.OrDash(terminal.ShortID(d.Target)), terminal.OrDash(strings.Join(d.Signers, ", ")))
 	renderRevision(out, d)
+	renderInterventions(out, d)
 	if p := d.Preview; p != nil && (p.PullRequest != "" || d.Sync != status.AxisInvalid) { // the invalid revision may have a pull request
 		fmt.Fprintf(out, "Preview  %s\n", d.Preview)
 	}
@@ -485,7 +492,7 @@ func isSettled(a status.Action, later []status.Action) bool {
 // maxFinishedActions is the number of finished actions that status prints for each deployment.
 const maxFinishedActions = 5
 
-// renderActions prints the pending and the last finished exec, restart, retry and rollback tags. If service is
+// renderActions prints the pending and the last finished request tags. If service is
 // not empty, it omits the tags for other services. Successful tags are printed only if withDone is set.
 func renderActions(out io.Writer, deployments []status.Deployment, service string, withDone bool) {
 	prefix := "\n"

@@ -25,14 +25,15 @@ func newSoleSigner(t *testing.T, script string) *clitest.Team {
 }
 
 func TestSettingsArriveWithTheSecondSigner(t *testing.T) {
-	const combine, rollback = "combine_approvals: true", "rollback_approvals: 1"
+	const combine, rollback = "combine_approvals: true", "emergency_approvals: 1"
 	for name, test := range map[string]struct {
 		script, flags string
 		want          []string
 	}{
 		"a colleague":    {want: []string{combine, rollback}},
-		"a bot":          {flags: "--bot shop", want: []string{combine, "!rollback_approvals"}},
+		"a bot":          {flags: "--bot shop", want: []string{combine, "!emergency_approvals"}},
 		"a chosen value": {script: `$acombine_approvals: false`, want: []string{"!" + combine, rollback}},
+		"an older field": {script: `$arollback_approvals: 1`, want: []string{combine, "!emergency_approvals"}},
 		"an old policy":  {script: `/^cloud_metadata/d; /^service_names/d`, want: []string{"!_approvals"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -58,8 +59,8 @@ func TestRemovedSettingsStayRemoved(t *testing.T) {
 
 	m.AddSigner("dave", "")
 	m.PushPolicy()
-	wantParts(t, m.Sh("cat trust.yaml"), "rollback_approvals: 1", "downgrade_approvals: 1", "!combine_approvals")
-	m.Edit("trust.yaml", "s/^version: 5/version: 6/; /^rollback_approvals/d; /^downgrade_approvals/d").Push()
+	wantParts(t, m.Sh("cat trust.yaml"), "emergency_approvals: 1", "!combine_approvals")
+	m.Edit("trust.yaml", "s/^version: 5/version: 6/; /^emergency_approvals/d").Push()
 
 	m.AddSigner("frank", "")
 	m.PushPolicy()

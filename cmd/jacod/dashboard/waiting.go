@@ -33,7 +33,7 @@ func waitingCards(st *status.Status, v viewer) (cards []waitingCard) {
 				continue
 			}
 			card := waitingCard{
-				Deployment: d.Name, Kind: "rollback", Summary: a.Reason, Request: &a,
+				Deployment: d.Name, Kind: string(a.Action), Summary: a.Reason, Request: &a,
 				Step: status.Step{Text: "To approve it", Command: a.NextStep()},
 			}
 			if a.Action == signing.ActionExec {

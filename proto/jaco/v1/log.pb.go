@@ -6318,8 +6318,10 @@ type ActionDetails struct {
 	Need     int64    `protobuf:"varint,5,opt,name=need,proto3" json:"need,omitempty"`
 	Eligible []string `protobuf:"bytes,6,rep,name=eligible,proto3" json:"eligible,omitempty"`
 	// The id of the request that this tag approves.
-	Approves      []byte                 `protobuf:"bytes,7,opt,name=approves,proto3" json:"approves,omitempty"`
-	BeganAt       *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=began_at,json=beganAt,proto3" json:"began_at,omitempty"`
+	Approves []byte                 `protobuf:"bytes,7,opt,name=approves,proto3" json:"approves,omitempty"`
+	BeganAt  *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=began_at,json=beganAt,proto3" json:"began_at,omitempty"`
+	// When a later tag replaced this maintenance or scale tag. From format 19 on.
+	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6406,6 +6408,13 @@ func (x *ActionDetails) GetApproves() []byte {
 func (x *ActionDetails) GetBeganAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.BeganAt
+	}
+	return nil
+}
+
+func (x *ActionDetails) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
 	}
 	return nil
 }
@@ -10228,7 +10237,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fcreate_index\x18\v \x01(\x04R\vcreateIndex\x12!\n" +
 	"\fmodify_index\x18\f \x01(\x04R\vmodifyIndex\x12\x18\n" +
 	"\avolumes\x18\r \x03(\tR\avolumes\x12.\n" +
-	"\x06action\x18\x0e \x01(\v2\x16.jaco.v1.ActionDetailsR\x06action\"\x93\x02\n" +
+	"\x06action\x18\x0e \x01(\v2\x16.jaco.v1.ActionDetailsR\x06action\"\xca\x02\n" +
 	"\rActionDetails\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\fR\brevision\x12\x18\n" +
@@ -10237,7 +10246,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04need\x18\x05 \x01(\x03R\x04need\x12\x1a\n" +
 	"\beligible\x18\x06 \x03(\tR\beligible\x12\x1a\n" +
 	"\bapproves\x18\a \x01(\fR\bapproves\x125\n" +
-	"\bbegan_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\abeganAt\"[\n" +
+	"\bbegan_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\abeganAt\x125\n" +
+	"\bended_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"[\n" +
 	"\x12ReportBackupResult\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12-\n" +
 	"\x06result\x18\x02 \x01(\v2\x15.jaco.v1.BackupResultR\x06result\"\xba\x02\n" +
@@ -10851,66 +10861,67 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	104, // 130: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
 	68,  // 131: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
 	104, // 132: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	70,  // 133: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	104, // 134: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	104, // 135: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	72,  // 136: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	104, // 137: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	104, // 138: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	104, // 139: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	104, // 140: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	104, // 141: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	79,  // 142: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	78,  // 143: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	73,  // 144: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
-	104, // 145: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
-	104, // 146: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
-	79,  // 147: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
-	73,  // 148: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
-	76,  // 149: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
-	76,  // 150: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
-	104, // 151: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
-	104, // 152: jaco.v1.ServingFault.served_at:type_name -> google.protobuf.Timestamp
-	104, // 153: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	104, // 154: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	104, // 155: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	104, // 156: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	83,  // 157: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	104, // 158: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	82,  // 159: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	81,  // 160: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	104, // 161: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	104, // 162: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	84,  // 163: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	104, // 164: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	88,  // 165: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	104, // 166: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
-	87,  // 167: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
-	88,  // 168: jaco.v1.DeploymentStatus.downgraded:type_name -> jaco.v1.KeptService
-	2,   // 169: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 170: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	104, // 171: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	65,  // 172: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	64,  // 173: jaco.v1.ReplicaReport.check:type_name -> jaco.v1.CheckState
-	92,  // 174: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	93,  // 175: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	104, // 176: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	96,  // 177: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	104, // 178: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	104, // 179: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	104, // 180: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	104, // 181: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	104, // 182: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	104, // 183: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
-	101, // 184: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
-	56,  // 185: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
-	104, // 186: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
-	104, // 187: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	188, // [188:188] is the sub-list for method output_type
-	188, // [188:188] is the sub-list for method input_type
-	188, // [188:188] is the sub-list for extension type_name
-	188, // [188:188] is the sub-list for extension extendee
-	0,   // [0:188] is the sub-list for field type_name
+	104, // 133: jaco.v1.ActionDetails.ended_at:type_name -> google.protobuf.Timestamp
+	70,  // 134: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	104, // 135: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	104, // 136: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	72,  // 137: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	104, // 138: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	104, // 139: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	104, // 140: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	104, // 141: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	104, // 142: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	79,  // 143: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	78,  // 144: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	73,  // 145: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
+	104, // 146: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	104, // 147: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	79,  // 148: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
+	73,  // 149: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
+	76,  // 150: jaco.v1.RecordServing.ended:type_name -> jaco.v1.ServingFault
+	76,  // 151: jaco.v1.RecordServing.begun:type_name -> jaco.v1.ServingFault
+	104, // 152: jaco.v1.ServingFault.since:type_name -> google.protobuf.Timestamp
+	104, // 153: jaco.v1.ServingFault.served_at:type_name -> google.protobuf.Timestamp
+	104, // 154: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	104, // 155: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	104, // 156: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	104, // 157: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	83,  // 158: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	104, // 159: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	82,  // 160: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	81,  // 161: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	104, // 162: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	104, // 163: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	84,  // 164: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	104, // 165: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	88,  // 166: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	104, // 167: jaco.v1.DeploymentStatus.rollback_signed_at:type_name -> google.protobuf.Timestamp
+	87,  // 168: jaco.v1.DeploymentStatus.hold:type_name -> jaco.v1.Hold
+	88,  // 169: jaco.v1.DeploymentStatus.downgraded:type_name -> jaco.v1.KeptService
+	2,   // 170: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 171: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	104, // 172: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	65,  // 173: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	64,  // 174: jaco.v1.ReplicaReport.check:type_name -> jaco.v1.CheckState
+	92,  // 175: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	93,  // 176: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	104, // 177: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	96,  // 178: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	104, // 179: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	104, // 180: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	104, // 181: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	104, // 182: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	104, // 183: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	104, // 184: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	101, // 185: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	56,  // 186: jaco.v1.PathWriter.writer:type_name -> jaco.v1.DataWriter
+	104, // 187: jaco.v1.PathWriter.released_at:type_name -> google.protobuf.Timestamp
+	104, // 188: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	189, // [189:189] is the sub-list for method output_type
+	189, // [189:189] is the sub-list for method input_type
+	189, // [189:189] is the sub-list for extension type_name
+	189, // [189:189] is the sub-list for extension extendee
+	0,   // [0:189] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }

@@ -15,7 +15,7 @@ func addTeam(m *month) {
 
 	m.alice.Write(map[string]string{"bob.pub": bob.Public})
 	added := m.alice.Run("jaco bootstrap signer add bob ~/bob.pub")
-	m.wantText(m.alice.Run("cat trust.yaml"), "rollback_approvals: 1", "combine_approvals: true")
+	m.wantText(m.alice.Run("cat trust.yaml"), "emergency_approvals: 1", "combine_approvals: true")
 	// The command does not write bots and rules. They become part of the same commit.
 	m.Check(m.Repo.Write(map[string]string{"keys/bot.pub": bot.Public}))
 	m.edit("trust.yaml", `(?m)^signers:`, "$0\n  bot: {class: bot, keys: [keys/bot.pub]}")

@@ -7,10 +7,10 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/clitest"
 )
 
-func TestPatchAddsDowngradeApprovals(t *testing.T) {
+func TestPatchAddsEmergencyApprovals(t *testing.T) {
 	m := clitest.NewTeam(t, "rules: [{paths: [\"deployments/**\"]}]\n")
 	m.Serve()
-	m.As("root").Edit("trust.yaml", "s/^version: 1/version: 2/; /^downgrade_approvals/d").Push()
+	m.As("root").Edit("trust.yaml", "s/^version: 1/version: 2/; s/^emergency_approvals/rollback_approvals/").Push()
 	m.WantNoPatch("status trust --patch", "nothing to edit")
 
 	m.Node.Warnings = []status.Warning{{Code: status.CodeDowngradeNeedsTeam}}
@@ -18,5 +18,5 @@ func TestPatchAddsDowngradeApprovals(t *testing.T) {
 	_, notes := m.ApplyPatch("status trust --patch")
 	m.SignPrinted(notes)
 	m.WantWaiting()
-	wantParts(t, m.Sh("git show origin/main:trust.yaml"), "rollback_approvals: 1", "downgrade_approvals: 1")
+	wantParts(t, m.Sh("git show origin/main:trust.yaml"), "emergency_approvals: 1", "!rollback_approvals")
 }
