@@ -74,6 +74,9 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 	if node != "" || isStarting && d.Revision == d.Target { // the release has served, and something else has stopped it
 		release = nil
 	}
+	if release != nil && f.isRolledBack(d.Name) && !runsReplicaOf(d, release) {
+		release = nil
+	}
 	if database := failedDatabase(d, service, release); database != "" {
 		fault.Reason += "; service " + database + " has no healthy replica"
 		release = nil
@@ -105,6 +108,12 @@ func (f *outageFinder) describe(d *status.Deployment, service string, o *traffic
 		Steps: steps}
 	fault.Reason = service + ": " + fault.Reason
 	return outage{fault: fault, problem: problem, isUnserved: o.Unserved}
+}
+
+// runsReplicaOf reports whether a replica of a release has not ended yet.
+func runsReplicaOf(d *status.Deployment, release *verified.Accepted) bool {
+	runs := func(r status.Replica) bool { return r.Revision == release.Revision.String() && !r.Phase.Final() }
+	return slices.ContainsFunc(d.Services, func(s status.Service) bool { return slices.ContainsFunc(s.Replicas, runs) })
 }
 
 // failedNode returns a node that has failed with a replica of the deployment, or "".
