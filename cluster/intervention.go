@@ -108,6 +108,15 @@ func (s *Snapshot) InterventionsInForce() (inForce []TagRequest) {
 	return inForce
 }
 
+// HasInterventionAfter reports whether an intervention that is in force has begun after a raft index.
+func (s *Snapshot) HasInterventionAfter(index uint64) (found bool) {
+	tagRequests().walk(s.tables, func(q *TagRequest) bool {
+		found = q.ModifyIndex > index && q.IsInterventionInForce()
+		return !found
+	}, allRecords())
+	return found
+}
+
 // describeIntervention returns the audit type of an accepted request, and what it asks for.
 func (q *TagRequest) describeIntervention() (CommandKind, string) {
 	switch o := q.Intervention(); {

@@ -283,7 +283,7 @@ func (s *Scheduler) input() (Input, bool) {
 	if view == nil || meta == nil {
 		return Input{}, false
 	}
-	if claim, ok := snap.LastClaim(); ok && claim.Number > view.Claim {
+	if claim, ok := snap.LastClaim(); ok && claim.Number > view.Claim || view.MissesIntervention(snap) {
 		return Input{}, false
 	}
 	now := TimeOf(snap, s.config.Clock())

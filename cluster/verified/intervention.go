@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -20,6 +21,12 @@ type Intervention struct {
 	Tag     string   // the tag that completed the request
 	Signers []string // sorted
 	Since   time.Time
+}
+
+// MissesIntervention reports whether the state has an intervention that the node is about to verify. Acting on the view
+// would interrupt that intervention, for example while a restarted node replays its log.
+func (v *View) MissesIntervention(s *cluster.Snapshot) bool {
+	return s.HasInterventionAfter(v.InterventionsIndex)
 }
 
 // InMaintenance reports whether the routes of the deployment must serve no client. The receiver may be nil.

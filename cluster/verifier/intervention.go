@@ -69,13 +69,18 @@ func (v *Verifier) verifyIntervention(check claimcheck.RequestCheck, q *cluster.
 	return o, len(o.Signers) >= need
 }
 
-// hasOtherInterventions reports whether the interventions in the state differ from those that addInterventions has last read.
-func (v *Verifier) hasOtherInterventions(snapshot *cluster.Snapshot) bool {
+// followInterventions publishes a new view if the interventions in the state differ from those that addInterventions
+// has last read. It writes nothing, so it also works while the node cannot accept claims.
+func (v *Verifier) followInterventions() error {
+	snapshot := v.config.State.Read()
 	version := snapshot.TagRequestsVersion()
-	if version == v.interventionsOf {
-		return false
+	if v.View() == nil || version == v.interventionsOf {
+		return nil
 	}
-	v.interventionsOf = version
 	isSame := func(a, b cluster.TagRequest) bool { return a.ID == b.ID && a.ModifyIndex == b.ModifyIndex }
-	return !slices.EqualFunc(snapshot.InterventionsInForce(), v.interventionTags, isSame)
+	if slices.EqualFunc(snapshot.InterventionsInForce(), v.interventionTags, isSame) {
+		v.interventionsOf = version
+		return nil
+	}
+	return v.publish(v.Record(), nil)
 }

@@ -46,7 +46,7 @@ func (c *onCall) propose(requests ...cluster.TagRequest) {
 	for _, q := range requests {
 		c.apply(c.now, &cluster.RequestRun{Request: q})
 	}
-	if err := c.step(); err != nil {
+	if err := c.followInterventions(); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -59,9 +59,9 @@ func (c *onCall) want(when string, inMaintenance bool, replicas int) {
 		c.t.Errorf("%s: maintenance is %t with %d replicas, want %t with %d",
 			when, a.InMaintenance(), got, inMaintenance, replicas)
 	}
-	allowsThree := slices.ContainsFunc(c.View().Limits("shop", "web"), func(l verified.Limit) bool { return l.Replicas > 2 })
-	if allowsThree != (replicas > 1) {
-		c.t.Errorf("%s: the limits are %+v", when, c.View().Limits("shop", "web"))
+	limits := c.View().Limits("shop", "web")
+	if slices.ContainsFunc(limits, func(l verified.Limit) bool { return l.Replicas > 2 }) != (replicas > 1) {
+		c.t.Errorf("%s: the limits are %+v", when, limits)
 	}
 }
 
@@ -82,9 +82,17 @@ func TestInterventionNeedsItsSigners(t *testing.T) {
 	c.want("after a count that was superseded while it waited", true, 4)
 
 	c.now = c.now.Add(30 * 24 * time.Hour)
+	log := c.log
 	c.reopen()
+	c.replay(log...)
+	if !c.View().MissesIntervention(c.state.Read()) {
+		t.Error("the first view after a restart would end the maintenance")
+	}
 	c.propose(c.record(c.alice, "maintenance/shop/off/1"))
 	c.want("a month later, after a restart", true, 4)
+	if c.View().MissesIntervention(c.state.Read()) {
+		t.Error("the view is still behind the state")
+	}
 	c.propose(c.record(c.bob, "maintenance/shop/off/2"))
 	c.want("after the maintenance", false, 4)
 	shown := c.status().Deployments[0].Interventions
@@ -136,9 +144,11 @@ func TestLeaderCannotForgeAnIntervention(t *testing.T) {
 
 func TestInterventionEndsWithItsSigner(t *testing.T) {
 	c := newOnCall(t)
-	c.propose(c.record(c.alice, "maintenance/shop/on/1"), c.record(c.bob, "maintenance/shop/on/2"))
-	c.want("before", true, 1)
-	c.claim(c.commitTrust(3, ""), nil)
+	policy := strings.Replace(team, "version: 2", "version: 3", 1) + "emergency_approvals: 1\n"
+	c.claim(c.commit(c.alice, map[string]string{"trust.yaml": policy}), nil)
+	c.propose(c.record(c.bob, "maintenance/shop/on/1"))
+	c.want("with bob's tag", true, 1)
+	c.claim(c.commitTrust(4, ""), nil)
 	c.want("without bob", false, 1)
 	if a := c.status().Deployments[0].Actions[0]; a.State != status.TagFailed {
 		t.Errorf("the request is %+v", a)
@@ -159,7 +169,7 @@ volumes: {data: {}, uploads: {x-jaco-shared: true}}
 	for request, want := range map[string]string{
 		"web 0": "", "web 5": "", "db 0": "", "db 1": "", "mailer 0": "",
 		"db 2":     "cannot share",
-		"web 9999": "at most",
+		"web 60000": "at most",
 		"mailer 1": "declare no replica",
 		"agent 0":  "each node",
 		"vpn 0":    "network namespace",

@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -287,7 +288,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 	desired.Prepare() // compile the Compose schema now, so that it does not delay the first deployment, on the leader and again on the followers
 	for {
 		changed := v.config.State.Changed()
-		err := v.stepIfWritable(ctx)
+		err := cmp.Or(v.stepIfWritable(ctx), v.followInterventions())
 		var retry <-chan time.Time
 		switch {
 		case diskstore.IsDiskFault(err):
@@ -351,7 +352,7 @@ func (v *Verifier) followLog(ctx context.Context, snapshot *claimLog) error {
 	if err := v.reconsider(snapshot); err != nil {
 		return err
 	}
-	if now := v.config.State.Read(); v.hasOtherInterventions(now) || isOutdated(v.View(), now, v.config.Now) {
+	if isOutdated(v.View(), v.config.State.Read(), v.config.Now) {
 		if err := v.publish(v.Record(), nil); err != nil {
 			return err
 		}
