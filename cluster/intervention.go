@@ -30,7 +30,8 @@ func (q *TagRequest) IsInterventionInForce() bool {
 
 // WaitsWith reports whether q and the other request ask for the same intervention, and q can still take effect.
 func (q *TagRequest) WaitsWith(other *TagRequest, now time.Time) bool {
-	return q.Deployment == other.Deployment && q.Intervention() == other.Intervention() && q.EndedAt.IsZero() && q.Waits(now)
+	isSame := q.Deployment == other.Deployment && q.Intervention() == other.Intervention()
+	return isSame && q.EndedAt.IsZero() && q.Waits(now)
 }
 
 // InterventionSigners returns the signers who wait for the same intervention as q, sorted and without duplicates.
@@ -81,7 +82,8 @@ func (t *applier) settleIntervention(q *TagRequest) error {
 	return nil
 }
 
-// endInterventions ends the interventions of a removed deployment, so that a new deployment of that name does not inherit them.
+// endInterventions ends the interventions of a removed deployment, so that a new deployment of that name does not
+// inherit them.
 func (t *applier) endInterventions(deployment string) error {
 	for _, q := range tagRequests().list(t.tables, allRecords()) {
 		if q.Deployment != deployment || !q.IsInterventionInForce() {
@@ -123,7 +125,7 @@ func (q *TagRequest) describeIntervention() (CommandKind, string) {
 	case o.Ends && o.Service == "":
 		return KindRequestResume, "requested the end of the maintenance of " + q.Deployment
 	case o.Ends:
-		return KindRequestResume, fmt.Sprintf("requested the declared number of replicas of %s/%s", q.Deployment, o.Service)
+		return KindRequestResume, "requested the declared number of replicas of " + q.Deployment + "/" + o.Service
 	case o.Service == "":
 		return KindRequestMaintenance, "requested maintenance of " + q.Deployment
 	default:

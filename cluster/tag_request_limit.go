@@ -27,7 +27,8 @@ func (t *applier) makeRoomForRequest(q *TagRequest) (store bool, err error) {
 		return true, t.evictOldRequests(q)
 	}
 	all := tagRequests().list(t.tables, allRecords())
-	all = slices.DeleteFunc(all, func(o TagRequest) bool { return o.IsInterventionInForce() }) // nodes verify these again
+	// A restarted node verifies these tags again.
+	all = slices.DeleteFunc(all, func(o TagRequest) bool { return o.IsInterventionInForce() })
 	slices.SortFunc(all, compareSignedAt)
 	taken, refused := requestGroup{limit: maxRunRequests}, requestGroup{limit: maxRefusedRuns}
 	groupOf := func(r *TagRequest) *requestGroup {

@@ -57,7 +57,8 @@ func interventionState(in Input, q *cluster.TagRequest) (status.TagState, string
 		return status.TagFailed, "the deployment was removed"
 	}
 	inForce := wanted.End()
-	if at := slices.IndexFunc(a.Interventions, func(o verified.Intervention) bool { return o.HasSubjectOf(wanted) }); at >= 0 {
+	hasSameSubject := func(o verified.Intervention) bool { return o.HasSubjectOf(wanted) }
+	if at := slices.IndexFunc(a.Interventions, hasSameSubject); at >= 0 {
 		inForce = a.Interventions[at].Intervention
 	}
 	switch {

@@ -13,7 +13,7 @@ import (
 // reminderDelay is how long a tag may keep clients from a service before the channels are reminded of it.
 const reminderDelay = 3 * time.Hour
 
-// interventionFacts returns the notifications about the start and the end of a deployment's maintenance and replica counts.
+// interventionFacts reports the start and the end of a deployment's maintenance and replica counts.
 func interventionFacts(d *status.Deployment) []fact {
 	facts := []fact{
 		interventionFact(d, signing.ActionMaintenance, "the maintenance has ended"),
@@ -23,11 +23,12 @@ func interventionFacts(d *status.Deployment) []fact {
 		if !o.EndsService() {
 			continue
 		}
+		since := o.Since.UTC().Format(time.RFC3339)
 		facts = append(facts, fact{
 			subject: "reminder/" + d.Name + "/" + o.Service, value: o.Tag, delay: reminderDelay,
 			notice: notice{
 				Kind: desired.NoticeDegraded, Deployment: d.Name, Purpose: "To end it", Command: o.Resume,
-				Text: fmt.Sprintf("reminder for deployment %s: %s at %s", d.DisplayName(), o, o.Since.UTC().Format(time.RFC3339)),
+				Text: fmt.Sprintf("reminder for deployment %s: %s at %s", d.DisplayName(), o, since),
 			},
 		})
 	}

@@ -35,8 +35,8 @@ func (a *Accepted) InMaintenance() bool {
 	return a != nil && slices.ContainsFunc(a.Interventions, isMaintenance)
 }
 
-// Scaled returns the revision with the replica counts of its interventions. It ignores a count that CheckScale refuses for
-// this revision. The receiver may be nil.
+// Scaled returns the revision with the replica counts of its interventions. It ignores a count that CheckScale
+// refuses for this revision. The receiver may be nil.
 func (a *Accepted) Scaled() *Accepted {
 	if a == nil || a.Desired == nil {
 		return a

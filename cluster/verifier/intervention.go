@@ -9,9 +9,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// addInterventions adds the interventions of the cluster state to a new view, if their tags are valid under the record's trust
-// policy. An intervention therefore ends when that policy no longer accepts its signers, for example after a key was
-// revoked.
+// addInterventions adds the interventions of the cluster state to a new view, if their tags are valid under the
+// record's trust policy. An intervention therefore ends when that policy no longer accepts its signers, for example
+// after a key was revoked.
 func (v *Verifier) addInterventions(view *verified.View, record *Record, snapshot *cluster.Snapshot) {
 	v.interventionsOf = snapshot.TagRequestsVersion()
 	v.interventionTags = snapshot.InterventionsInForce()
@@ -43,7 +43,9 @@ func (v *Verifier) addInterventions(view *verified.View, record *Record, snapsho
 }
 
 // verifyIntervention reports whether enough signers have valid tags for the intervention that q requests.
-func (v *Verifier) verifyIntervention(check claimcheck.RequestCheck, q *cluster.TagRequest) (verified.Intervention, bool) {
+func (v *Verifier) verifyIntervention(
+	check claimcheck.RequestCheck, q *cluster.TagRequest,
+) (verified.Intervention, bool) {
 	o := verified.Intervention{Intervention: q.Intervention(), Since: q.BeganAt}
 	need := 1
 	for i := range v.interventionTags {

@@ -103,7 +103,10 @@ func TestInterventionNeedsItsSigners(t *testing.T) {
 
 func TestWithheldTagUndoesNoLaterDecision(t *testing.T) {
 	c := newOnCall(t)
-	withheld := []cluster.TagRequest{c.record(c.alice, "maintenance/shop/off/1"), c.record(c.bob, "maintenance/shop/off/2")}
+	withheld := []cluster.TagRequest{
+		c.record(c.alice, "maintenance/shop/off/1"),
+		c.record(c.bob, "maintenance/shop/off/2"),
+	}
 	c.propose(c.record(c.alice, "maintenance/shop/on/1"), c.record(c.bob, "maintenance/shop/on/2"))
 	c.propose(withheld...)
 	c.want("after older tags", true, 1)

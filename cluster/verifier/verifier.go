@@ -99,7 +99,7 @@ type Verifier struct {
 	// objects that it found neither in the state nor in a segment.
 	collected  cluster.Segment
 	unarchived map[signing.Hash]bool
-	// interventionTags holds the interventions that the state had in force at the version interventionsOf. They are not verified.
+	// interventionTags holds the unverified tags that the state had in force at the version interventionsOf.
 	interventionTags []cluster.TagRequest
 	interventionsOf  cluster.Version
 

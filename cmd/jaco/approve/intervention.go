@@ -83,7 +83,9 @@ func resumeOther(
 }
 
 // prepare describes the tag. It returns an error if the cluster would refuse the tag.
-func (t interventionTask) prepare(ctx context.Context, r *clusterReviewer, d *status.Deployment) (preparedRequest, error) {
+func (t interventionTask) prepare(
+	ctx context.Context, r *clusterReviewer, d *status.Deployment,
+) (preparedRequest, error) {
 	name := d.DisplayName()
 	subject := strings.TrimSuffix(name+"/"+t.Service, "/")
 	p := preparedRequest{revision: d.Target, timeout: requestTimeout}
@@ -111,7 +113,8 @@ func (t interventionTask) prepare(ctx context.Context, r *clusterReviewer, d *st
 	if t.Ends {
 		return p, nil
 	}
-	p.notes = append(p.notes, "This lasts, also through new commits, until: "+verified.InterventionCommand(name, t.End()))
+	resume := verified.InterventionCommand(name, t.End())
+	p.notes = append(p.notes, "No commit ends this. To end it, run: "+resume)
 	return p, t.check(ctx, r, d)
 }
 

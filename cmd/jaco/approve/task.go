@@ -166,9 +166,9 @@ func (f *reviewFlags) parseIntervention() (task, error) {
 	case isEncoded(f.output):
 		return nil, cli.Usagef("--maintenance, --scale and --resume cannot be combined with --output %s", f.output)
 	}
-	o := signing.Intervention{Action: signing.ActionMaintenance, Service: f.service, Replicas: f.replicas, Ends: f.resume}
+	o := signing.Intervention{Action: signing.ActionMaintenance, Ends: f.resume}
 	if f.service != "" {
-		o.Action = signing.ActionScale
+		o = signing.Intervention{Action: signing.ActionScale, Service: f.service, Replicas: f.replicas, Ends: f.resume}
 	}
 	return interventionTask{o}, nil
 }

@@ -49,7 +49,8 @@ func TestOnCall(t *testing.T) {
 	c.wantContainers(4)
 	wantText(t, c.Any().Jaco("status", "shop"), "web is scaled from 1 to 3, as bob requested")
 
-	for _, line := range regexp.MustCompile(`jaco audit review \S+ --resume --sign`).FindAllString(c.Any().Jaco("status"), -1) {
+	resume := regexp.MustCompile(`jaco audit review \S+ --resume --sign`)
+	for _, line := range resume.FindAllString(c.Any().Jaco("status"), -1) {
 		c.bob.Run(stage.WithYes(line))
 	}
 	c.wantContainers(2)
