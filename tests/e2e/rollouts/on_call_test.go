@@ -22,6 +22,7 @@ const onCallRoutes = `routes:
 // onCall is a cluster whose deployment shop needs two approvals, except in an emergency.
 type onCall struct {
 	*stage.Cluster
+	t    *testing.T
 	chat *stage.Chat
 	bob  *stage.Shell
 }
@@ -64,7 +65,7 @@ func TestOnCall(t *testing.T) {
 }
 
 func newOnCall(t *testing.T) *onCall {
-	c := &onCall{Cluster: stage.NewCluster(t, stage.ClusterConfig{Nodes: 1})}
+	c := &onCall{Cluster: stage.NewCluster(t, stage.ClusterConfig{Nodes: 1}), t: t}
 	c.chat = c.NewChat(t)
 	channel := fmt.Sprintf("{type: slack, url: %q, insecure: true}", c.chat.URL)
 	c.Deploy(map[string]string{
@@ -128,6 +129,6 @@ func (c *onCall) wantContainers(want int) {
 		}
 	}
 	if running != want {
-		c.T.Errorf("%d containers run, want %d:\n%s", running, want, c.Any().Jaco("status", "shop"))
+		c.t.Errorf("%d containers run, want %d:\n%s", running, want, c.Any().Jaco("status", "shop"))
 	}
 }
