@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
+	"github.com/jaco-sh/jaco/tests/harness/trustfile"
 )
 
 const onCallRoutes = `routes:
@@ -78,16 +79,11 @@ func newOnCall(t *testing.T) *onCall {
 		) + "volumes: {data: {}}\n",
 	})
 	bob := c.NewKey("bob")
-	policy := strings.NewReplacer(
-		"version: 1", "version: 2\nemergency_approvals: 1",
-		"rules:", "  bob: {keys: [keys/bob.pub]}\nrules:",
-	).Replace(stage.TrustFile)
-	c.Commit(map[string]string{
-		"keys/bob.pub": bob.Public,
-		"trust.yaml":   policy + "  - {paths: [\"deployments/shop/**\"], approvals: 2}\n",
-	})
+	const rule = "  - {paths: [\"deployments/shop/**\"], approvals: 2}\n"
+	policy := trustfile.Extend(stage.TrustFile, 2, "  bob: {keys: [keys/bob.pub]}\n", rule)
+	c.Commit(map[string]string{"keys/bob.pub": bob.Public, "trust.yaml": policy})
 	c.Push()
-	c.Eventually(failTime, "the new policy", func(st *status.Status) (bool, string) {
+	c.Eventually(settleTime, "the new policy", func(st *status.Status) (bool, string) {
 		return stage.Deployment(st, "shop").Sync == status.AxisPolicyOutdated, stage.Summary(st)
 	})
 	c.bob = c.NewShell(t, c.Any(), bob, c.Clone(bob))
@@ -99,7 +95,7 @@ func (c *onCall) wantPage(domain string, code int, text string) {
 	c.T.Helper()
 	client := c.Rig.LAN.NetNS.HTTPClient()
 	url := "http://" + c.Member(0).Node.Address.String()
-	c.Eventually(failTime, "the response of "+domain, func(*status.Status) (bool, string) {
+	c.Eventually(settleTime, "the response of "+domain, func(*status.Status) (bool, string) {
 		request := rig.Must[*http.Request](c.T)(http.NewRequestWithContext(c.T.Context(), http.MethodGet, url, nil))
 		request.Host = domain
 		response, err := client.Do(request)
@@ -114,7 +110,7 @@ func (c *onCall) wantPage(domain string, code int, text string) {
 
 func (c *onCall) wantMessage(text string) {
 	c.T.Helper()
-	c.Eventually(failTime, "the message "+text, func(*status.Status) (bool, string) {
+	c.Eventually(settleTime, "the message "+text, func(*status.Status) (bool, string) {
 		return len(c.chat.Messages(text)) > 0, fmt.Sprint(c.chat.Messages(""))
 	})
 }
