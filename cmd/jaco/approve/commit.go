@@ -85,3 +85,12 @@ func pushToBranch(ctx context.Context, repo *cli.Clone, commit signing.Hash, bra
 	}
 	return repo.Push(ctx, append([]localgit.Ref{{Name: "refs/heads/" + branch, ID: commit}}, refsOf(tags)...)...)
 }
+
+// pushToFork pushes a commit to a branch of another remote than that of the deployed branch.
+func pushToFork(ctx context.Context, repo *cli.Clone, commit signing.Hash, remote, branch string) error {
+	if err := checkNoPlaintext(ctx, repo, commit, false); err != nil {
+		return err
+	}
+	ref := localgit.Ref{Name: "refs/heads/" + branch, ID: commit}
+	return localgit.Push(ctx, repo.Dir, remote, repo.Messages(), false, ref)
+}

@@ -16,6 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
+const allowTagsHint = "The git host must accept your tags below approve/."
+
 // editsPusher signs and pushes a draft that the user has confirmed, and then updates the clone.
 type editsPusher struct {
 	session   *reviewSession
@@ -31,6 +33,7 @@ type editsPusher struct {
 func (p *editsPusher) push(ctx context.Context) (signing.Hash, error) {
 	w := p.workspace
 	commit := p.draft.commit
+	again := status.SignEditsCommand(commit.Message)
 	for attempt := 1; ; attempt++ {
 		id, err := p.sign(ctx, commit)
 		if err != nil {
@@ -45,10 +48,12 @@ func (p *editsPusher) push(ctx context.Context) (signing.Hash, error) {
 			return id, nil
 		case errors.Is(refusal, localgit.ErrRejected):
 			return signing.Hash{}, p.pushOwnBranch(ctx, commit, id)
+		case errors.Is(refusal, localgit.ErrOnlyBranch):
+			return signing.Hash{}, cli.WithHint(refusal, allowTagsHint+" Then run: "+reviewCommand)
 		case w.branch.Commit == commit.Parent:
-			return signing.Hash{}, cli.WithHint(refusal, "Your edits are still in the clone. Run the command again.")
+			return signing.Hash{}, cli.WithHint(refusal, "Your edits are still in the clone. To try again, run: "+again)
 		case attempt == maxPushAttempts:
-			return signing.Hash{}, cli.WithHint(refusal, "Other pushes keep moving the branch. Run the command again.")
+			return signing.Hash{}, cli.WithHint(refusal, "Other pushes keep moving the branch. To try again, run: "+again)
 		}
 		if err := p.checkOnlyImagesChanged(ctx); err != nil {
 			return signing.Hash{}, err
@@ -81,7 +86,7 @@ func (p *editsPusher) pushToDeployed(ctx context.Context, id signing.Hash) error
 	if err := signTags(ctx, w.repo, lists); err != nil {
 		return err
 	}
-	refusal := pushToBranch(ctx, w.repo, id, w.branch.Name, lists)
+	refusal := p.asCommitted(ctx, id, func() error { return pushToBranch(ctx, w.repo, id, w.branch.Name, lists) })
 	if errors.Is(refusal, localgit.ErrRejected) {
 		return refusal
 	}
@@ -95,9 +100,34 @@ func (p *editsPusher) pushToDeployed(ctx context.Context, id signing.Hash) error
 		return refusal
 	}
 	fmt.Fprintf(p.session.out, "Pushed %s to %s\n", id.Short(), w.branch.Name)
-	p.session.printPushed(lists)
 	p.updateClone(ctx, id)
+	if errors.Is(refusal, localgit.ErrOnlyBranch) {
+		return refusal
+	}
+	p.session.printPushed(lists)
 	return nil
+}
+
+// asCommitted calls push. If the clone has a pre-push hook, the commit is checked out meanwhile, as it is after
+// "git commit". Such a hook often reads HEAD, or stashes uncommitted edits before it scans the files.
+func (p *editsPusher) asCommitted(ctx context.Context, id signing.Hash, push func() error) error {
+	repo := p.workspace.repo
+	if !localgit.HasHooks(ctx, repo.Dir, "pre-push") {
+		return push()
+	}
+	commit, err := signing.ReadCommit(repo, id)
+	if err != nil {
+		return err
+	}
+	uninterrupted := context.WithoutCancel(ctx)
+	if err := localgit.Checkout(uninterrupted, repo.Dir, p.draft.local, id); err != nil {
+		return fmt.Errorf("check out the commit for the pre-push hook: %w", err)
+	}
+	p.draft.local.Parent = commit.Parents[0]
+	p.draft.local.Edits = p.draft.commit.Edits
+	pushErr := push()
+	_, err = repo.Output(uninterrupted, "reset", "--soft", commit.Parents[0].String())
+	return errors.Join(pushErr, err)
 }
 
 // retarget returns copies of approval tags that point to another commit with the same content.
@@ -168,16 +198,32 @@ func (p *editsPusher) propose(ctx context.Context, id signing.Hash, branch strin
 	if err != nil {
 		return err
 	}
-	if err := pushToBranch(ctx, w.repo, id, branch, lists); err != nil {
-		return cli.WithHint(err, "Your edits are still in the clone. To choose a branch's name, first run: git switch -c NAME")
+	head := w.repo.Remote(ctx) + "/" + branch
+	push := func() error { return pushToBranch(ctx, w.repo, id, branch, lists) }
+	fork := localgit.PushRemoteOf(ctx, w.repo.Dir, branch)
+	isToFork := fork != "" && fork != w.repo.Remote(ctx)
+	if isToFork {
+		head = id.Short() // the tags bring the commit to the other approvers
+		push = func() error { return pushToFork(ctx, w.repo, id, fork, branch) }
+	}
+	if err := p.asCommitted(ctx, id, push); err != nil {
+		hint := "Your edits are still in the clone. To choose a branch's name, first run: git switch -c NAME"
+		if len(lists) > 0 && !isToFork {
+			hint += "\n" + allowTagsHint
+		}
+		return cli.WithHint(err, hint)
 	}
 	fmt.Fprintf(s.out, "Pushed %s to the branch %s\n", id.Short(), review.Printable(branch))
-	s.printPushed(lists)
+	if !isToFork {
+		s.printPushed(lists)
+	} else if len(lists) == 0 || s.pushTags(ctx, lists) != nil { // git has printed the reason
+		needsLaterReview = true
+	}
 	p.updateClone(ctx, checkout)
 	fmt.Fprintf(s.out, "Open a pull request that merges it into %s.\n", w.branch.Name)
 	if waiting := waitingOutcomes(slices.Concat(tags, p.draft.group.tags)); len(waiting) > 0 && !needsLaterReview {
 		fmt.Fprintf(s.out, "To approve it, %s runs: jaco audit review --head %s --sign\n",
-			awaitedSigner(waiting[0]), review.Printable(status.ShellName(w.repo.Remote(ctx)+"/"+branch)))
+			awaitedSigner(waiting[0]), review.Printable(status.ShellName(head)))
 	}
 	if needsLaterReview {
 		fmt.Fprintln(s.out, "After the merge, each approver runs:", reviewCommand)

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
+	"github.com/jaco-sh/jaco/cmd/jaco/localgit"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -97,6 +98,21 @@ func (s *reviewSession) unseenError(ctx context.Context, client *rpc.Client, sub
 	}
 	err := fmt.Errorf("%s is on the remote %s, but the cluster has not seen it", subject, remote)
 	return &cli.ExitCodeError{Code: cli.ExitNotConverged, Err: cli.WithHint(err, hint)}
+}
+
+// checkRemote returns an error if another remote of the clone is the cluster's repository. The cluster's status does
+// not show the approvals of a pull request, so a tag that went to a fork would remain unnoticed.
+func (s *reviewSession) checkRemote(ctx context.Context, st *status.Status) error {
+	remote := s.repo.Remote(ctx)
+	matching := localgit.RemotesFor(ctx, s.repo.Dir, st.Sync.Repo)
+	if len(matching) == 0 || slices.Contains(matching, remote) {
+		return nil
+	}
+	upstream := status.ShellName(matching[0] + "/" + st.Sync.Branch)
+	return cli.WithHint(
+		fmt.Errorf("the branch %s follows the remote %s, but the cluster follows %s", st.Sync.Branch, remote, matching[0]),
+		"To change that, run: git branch --set-upstream-to "+upstream+" "+status.ShellName(st.Sync.Branch),
+	)
 }
 
 // errNoNode ends a command that has pushed a commit to the deployed branch without a node.

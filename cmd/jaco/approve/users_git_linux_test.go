@@ -109,6 +109,60 @@ func TestSigningRunsTheCommitHooks(t *testing.T) {
 	m.WantWaiting()
 }
 
+func TestPrePushHookSeesTheCommit(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(1))
+	messages := recordMessages(m)
+	writeScript(t, filepath.Join(m.Dir, ".git", "hooks", "pre-push"),
+		`! git diff '@{upstream}..HEAD' | grep -q '^+.*A: a1' || { echo "found a1"; exit 1; }`)
+	head := m.Sh("git rev-parse HEAD")
+	m.Sh(editA)
+	wantParts(t, m.Type(signEdits), "error: ", "To try again, run: jaco audit review . --sign", "!Pushed")
+	wantParts(t, messages(), "found a1")
+	wantParts(t, m.Sh("git rev-parse HEAD && git diff HEAD"), head, "+      A: a1")
+
+	m.Sh("sed -i s/a1/a2/ " + clitest.ShopFile)
+	wantParts(t, m.Type(signEdits), "to main", "!error")
+	m.WantClean()
+	wantParts(t, onOrigin(m, clitest.ShopFile), "a2")
+}
+
+func TestFeatureBranchGoesToItsOwnRemote(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(2))
+	fork := t.TempDir()
+	m.Sh("git clone -q --bare " + m.Origin + " " + fork + " && git remote add fork " + fork)
+	m.Sh("git switch -qc feature && git push -qu fork feature && " + editA)
+	wantParts(t, m.Type(signEdits), "to the branch feature", "Pushed the tag", "!error")
+	wantParts(t, m.Sh("git -C "+fork+" show feature:"+clitest.ShopFile), "a1")
+	wantParts(t, m.Sh("git -C "+m.Origin+" for-each-ref"), "refs/tags/approve/shop/", "!feature")
+}
+
+func TestApprovalOfAPullRequestDoesNotGoToAFork(t *testing.T) {
+	m := newEditingTeam(t, clitest.TeamRules(2))
+	m.Node.Repo = m.Origin
+	fork := t.TempDir()
+	m.Sh("git switch -qc pr && " + editA + " && git commit -qam Edit && git push -q origin pr && git switch -q main")
+	m.Sh("git clone -q --bare " + m.Origin + " " + fork + " && git remote add fork " + fork)
+	m.Sh("git fetch -q fork && git branch -qu fork/main")
+	const approve = "audit review --head origin/pr --sign --yes"
+	out := m.As("bob").Run("", approve)
+	_, remedy, found := strings.Cut(out, "To change that, run: ")
+	if !found || strings.Contains(out, "Pushed") {
+		t.Fatal(out)
+	}
+	m.Sh(remedy)
+	wantParts(t, m.Run("", approve), "Pushed the tag", "!error")
+	wantParts(t, m.Sh("git -C "+m.Origin+" tag"), "approve/shop/")
+}
+
+func TestRejectedTagIsNoBranchProtection(t *testing.T) {
+	m := newEditingTeam(t, strings.Replace(clitest.TeamRules(2), "carol]", "carol, root]", 1))
+	m.Sh("git -C " + m.Origin + " config receive.advertiseAtomic false")
+	writeScript(t, filepath.Join(m.Origin, "hooks", "update"), `case $1 in refs/tags/*) exit 1;; esac`)
+	out := m.As("root").Type("bootstrap environment add shop staging --sign")
+	wantParts(t, out, "has accepted the commit", "must accept your tags", "!refuses a push to main")
+	wantParts(t, m.Sh("git -C "+m.Origin+" branch"), "!jaco/")
+}
+
 func TestSigningNeedsNoAtomicPush(t *testing.T) {
 	m := newEditingTeam(t, strings.Replace(clitest.TeamRules(2), "carol]", "carol, root]", 1))
 	m.Sh("git -C " + m.Origin + " config receive.advertiseAtomic false")

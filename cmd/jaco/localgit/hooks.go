@@ -18,7 +18,7 @@ var commitHooks = []string{"pre-commit", "prepare-commit-msg", "commit-msg"}
 // hook may have edited. It returns an error if a hook fails or changes the files, which the user has not reviewed then.
 func (c Commit) RunHooks(ctx context.Context, dir string, messages io.Writer) (message string, err error) {
 	index := ScratchIndex{Dir: dir}
-	if !index.hasCommitHooks(ctx) {
+	if !HasHooks(ctx, dir, commitHooks...) {
 		return c.Message, nil
 	}
 	temp, err := os.MkdirTemp("", "jaco-hooks-")
@@ -51,15 +51,16 @@ func (c Commit) RunHooks(ctx context.Context, dir string, messages io.Writer) (m
 	return strings.TrimSpace(string(edited)), err
 }
 
-// hasCommitHooks reports whether the clone has a file for a commit hook, or hooks in its configuration.
-func (s *ScratchIndex) hasCommitHooks(ctx context.Context) bool {
+// HasHooks reports whether a clone has a file for one of the named hooks, or any hook in its configuration.
+func HasHooks(ctx context.Context, dir string, names ...string) bool {
+	s := ScratchIndex{Dir: dir}
 	hooks, err := s.gitPath(ctx, "hooks")
 	exists := func(hook string) bool {
 		_, err := os.Stat(filepath.Join(hooks, hook))
 		return err == nil
 	}
 	configured, _ := s.Run(ctx, "config", "--get-regexp", `^hook\.`) // git fails if no key matches
-	return err != nil || configured != "" || slices.ContainsFunc(commitHooks, exists)
+	return err != nil || configured != "" || slices.ContainsFunc(names, exists)
 }
 
 // stageOnHead moves the index to temp, gives it the files of HEAD with some edits, and returns its tree. Unlike a new

@@ -40,6 +40,31 @@ func RemoteOf(ctx context.Context, dir, branch string) string {
 	return "origin"
 }
 
+// PushRemoteOf returns the remote that the clone's configuration selects for pushes of a branch, or "".
+func PushRemoteOf(ctx context.Context, dir, branch string) string {
+	// Other commands report a broken clone.
+	out, _ := Output(ctx, dir, "for-each-ref", "--format=%(push:remotename)", "refs/heads/"+branch)
+	return strings.Trim(out, ".\n") // a dot means the clone itself
+}
+
+// RemotesFor returns the remotes whose URL ends with the same owner and name as another URL. The hosts may differ,
+// because a cluster often reaches the git host at another address.
+func RemotesFor(ctx context.Context, dir, url string) (remotes []string) {
+	out, _ := Output(ctx, dir, "remote", "--verbose") // other commands report a broken clone
+	for line := range strings.Lines(out) {
+		name, rest, _ := strings.Cut(line, "\t")
+		if own, isPush := strings.CutSuffix(rest, " (push)\n"); isPush && ownerAndName(own) == ownerAndName(url) {
+			remotes = append(remotes, name)
+		}
+	}
+	return remotes
+}
+
+func ownerAndName(url string) string {
+	parts := strings.FieldsFunc(strings.ToLower(url), func(r rune) bool { return r == '/' || r == ':' })
+	return strings.TrimSuffix(strings.Join(parts[max(0, len(parts)-2):], "/"), ".git")
+}
+
 // Fetcher is the only code that fetches. One run of a command has one Fetcher, because each login at the git host may
 // need a passphrase or the touch of a security key.
 type Fetcher struct {

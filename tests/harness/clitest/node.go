@@ -48,6 +48,7 @@ type VerifyingNode struct {
 	Adjust   func(*status.Deployment)   // if set, it changes the status of each deployment
 	// Accepted holds the units that plans compare with instead of refused revisions. A zero unit has never run.
 	Accepted map[string]signing.Unit
+	Repo     string // the URL of the repository in the status
 	// FetchProblem, if set, is why the node cannot fetch the repository.
 	FetchProblem string
 	Rollback     *status.Deployment // if set, the status of shop
@@ -135,6 +136,7 @@ func (n *VerifyingNode) Status() *status.Status {
 		st.Sync.State = cluster.SyncUnreachable
 		st.Sync.Reason = n.FetchProblem
 	}
+	st.Sync.Repo = n.Repo
 	st.HostPaths = n.HostPaths
 	for name, u := range n.At.Units {
 		d := status.Deployment{Name: name, Folder: u.Folder, Environment: u.Environment, Actions: n.Actions[name],
