@@ -129,6 +129,7 @@ func (q *TagRequest) describeIntervention() (CommandKind, string) {
 	case o.Service == "":
 		return KindRequestMaintenance, "requested maintenance of " + q.Deployment
 	default:
-		return KindRequestScale, fmt.Sprintf("requested that %s/%s is scaled to %d", q.Deployment, o.Service, o.Replicas)
+		return KindRequestScale, fmt.Sprintf("requested that %s/%s is scaled to %d", q.Deployment, o.Service,
+			o.Replicas)
 	}
 }

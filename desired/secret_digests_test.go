@@ -4,6 +4,8 @@ import (
 	"encoding/hex"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/desired/sops"
 )
 
 // withReader returns a dotenv file with one more reader.
@@ -67,6 +69,14 @@ func TestReadersChangeAMountedCiphertext(t *testing.T) {
 	}
 	if len(hashes) != 2 {
 		t.Error("the container keeps the old bytes of its config")
+	}
+}
+
+// TestValueIDIsFrozen fails if an upgrade would replace the users of secrets that were accepted since release 0.9.
+func TestValueIDIsFrozen(t *testing.T) {
+	const want = "bm9uY2U= 3 str"
+	if got := sops.ValueID("ENC[AES256_GCM,data:YWI=,iv:bm9uY2U=,tag:dGFn,type:str]"); got != want {
+		t.Errorf("the ID is %q, want %q", got, want)
 	}
 }
 

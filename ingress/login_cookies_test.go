@@ -82,7 +82,8 @@ func TestSeveralAuthServicesKeepTheirCookiesApart(t *testing.T) {
 	wiki := plain("wiki.example", "/", echo)
 	wiki.Deployment = "wiki"
 	w.set(Config{Routes: []Route{wiki}, AuthServices: edgestate.AuthServices{InUse: true}})
-	got := w.get("wiki.example", "/", sending("Cookie", "authelia_session=a; authelia_session~shop=b; _oauth2_proxy~wiki=c"))
+	got := w.get("wiki.example", "/", sending("Cookie",
+		"authelia_session=a; authelia_session~shop=b; _oauth2_proxy~wiki=c"))
 	if set := got.header.Get("Set-Cookie"); got.body != "_oauth2_proxy=c" || set != "authelia_session~wiki=forged" {
 		t.Errorf("wiki receives %q and sets %q", got.body, set)
 	}

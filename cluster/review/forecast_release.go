@@ -42,7 +42,8 @@ func (f *Forecast) Reapprovals() []signing.Reapproval {
 	if f.prepare() != nil {
 		return nil
 	}
-	all, _ := f.branch.Trust.Reapprovals(f.branch.Source, f.branch.Verdict.Position, f.Options) // Verify has read the same objects
+	// Verify has read the same objects.
+	all, _ := f.branch.Trust.Reapprovals(f.branch.Source, f.branch.Verdict.Position, f.Options)
 	return all
 }
 

@@ -144,8 +144,8 @@ var (
 	dataKeyLine    = regexp.MustCompile(`^([A-Za-z0-9+/=]{1,64}|-----(BEGIN|END) AGE ENCRYPTED FILE-----)$`)
 )
 
-// hideCiphertext replaces the ciphertext in the diff of a SOPS file or of the cluster's settings. Every changed line keeps
-// its marker and its plaintext. The lines of one age file become one line.
+// hideCiphertext replaces the ciphertext in the diff of a SOPS file or of the cluster's settings. Every changed line
+// keeps its marker and its plaintext. The lines of one age file become one line.
 func hideCiphertext(name, diff string, versions ...[]byte) string {
 	_, isSOPS := sops.FormatOf(name)
 	if !isSOPS && name != desired.ClusterFile && path.Dir(name) != "clusters" {

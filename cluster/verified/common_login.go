@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// commonLogin returns the login for a route that serves two revisions, or nil if neither has a login. It has the methods
-// of both, and a request must pass each method.
+// commonLogin returns the login for a route that serves two revisions, or nil if neither has a login. It has the
+// methods of both, and a request must pass each method.
 func commonLogin(earlier, newer *desired.RouteAuth) *desired.RouteAuth {
 	if earlier == nil || newer == nil {
 		return cmp.Or(earlier, newer)

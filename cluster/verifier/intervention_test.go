@@ -171,13 +171,13 @@ volumes: {data: {}, uploads: {x-jaco-shared: true}}
 `}), nil)
 	for request, want := range map[string]string{
 		"web 0": "", "web 5": "", "db 0": "", "db 1": "", "mailer 0": "",
-		"db 2":     "cannot share",
+		"db 2":      "cannot share",
 		"web 60000": "at most",
-		"mailer 1": "declare no replica",
-		"agent 0":  "each node",
-		"vpn 0":    "network namespace",
-		"client 2": "network namespace",
-		"cache 1":  "no such service",
+		"mailer 1":  "declare no replica",
+		"agent 0":   "each node",
+		"vpn 0":     "network namespace",
+		"client 2":  "network namespace",
+		"cache 1":   "no such service",
 	} {
 		var service string
 		var replicas int

@@ -14,7 +14,8 @@ import (
 func (b *bench) commitSecret(ciphertext, reader string) signing.Hash {
 	return b.commit(b.alice, map[string]string{
 		"deployments/shop/compose.yaml": "services: {db: {image: 'db:1', container_name: pg, secrets: [s]}}\nsecrets: {s: {file: s.sops.env}}\n",
-		"deployments/shop/s.sops.env": "A=ENC[AES256_GCM,data:" + ciphertext + ",iv:" + ciphertext + ",tag:AA==,type:str]\n" +
+		"deployments/shop/s.sops.env": "A=ENC[AES256_GCM,data:" + ciphertext + ",iv:" + ciphertext +
+			",tag:AA==,type:str]\n" +
 			"sops_age__list_0__map_enc=key\nsops_age__list_0__map_recipient=" + reader + "\n" +
 			"sops_lastmodified=2026-01-01T00:00:00Z\nsops_mac=mac\n",
 	})

@@ -54,7 +54,8 @@ func (p *planner) describeReaders(ctx context.Context, unit, file string, listed
 	own := p.folderRecipients(ctx, folder)
 	if strings.HasPrefix(file, path.Join("deployments", folder, signing.EnvironmentsDir, environment)+"/") {
 		if problem := describeForeignReader(file, p.displayName(unit), gained, own); problem != "" {
-			refusal := Refusal{Unit: unit, Environment: environment, File: file, Reason: reasonRecipient, Message: problem}
+			refusal := Refusal{Unit: unit, Environment: environment, File: file, Reason: reasonRecipient,
+				Message: problem}
 			p.plan.Refused = append(p.plan.Refused, refusal)
 		}
 	}
@@ -83,8 +84,8 @@ func (p *planner) describeReaders(ctx context.Context, unit, file string, listed
 	}
 }
 
-// describeForeignReader returns a problem if another deployment than the owner can decrypt a file, and otherwise "". The
-// parameter names is the result of folderRecipients.
+// describeForeignReader returns a problem if another deployment than the owner can decrypt a file, and otherwise "".
+// The parameter names is the result of folderRecipients.
 func describeForeignReader(file, owner string, recipients []string, names map[string]string) string {
 	foreign := maps.Clone(names)
 	maps.DeleteFunc(foreign, func(_, name string) bool { return name == owner })
@@ -92,7 +93,8 @@ func describeForeignReader(file, owner string, recipients []string, names map[st
 	if found == nil {
 		return ""
 	}
-	return found.String() + "\nDelete the file, and set new values with: jaco bootstrap secret " + status.ShellQuote(file)
+	return found.String() + "\nDelete the file, and set new values with: jaco bootstrap secret " +
+		status.ShellQuote(file)
 }
 
 // folderRecipients maps the recipients of a folder's deployments to their names. It is empty if they are unknown, as in

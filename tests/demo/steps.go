@@ -116,7 +116,8 @@ func (d *demo) approve(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintln(d.out, "$", command)
-	out, err := d.repo.Shell(ctx, fmt.Sprintf(`jaco() { %q --socket %q "$@"; }; %s --yes 2>&1`, d.cli, d.daemon.Socket, command))
+	out, err := d.repo.Shell(ctx, fmt.Sprintf(`jaco() { %q --socket %q "$@"; }; %s --yes 2>&1`, d.cli,
+		d.daemon.Socket, command))
 	fmt.Fprintln(d.out, out)
 	if err != nil {
 		return err

@@ -70,7 +70,8 @@ func pushCommit(ctx context.Context, repo *cli.Clone, branch string, commit loca
 	}
 	switch err := pushToBranch(ctx, repo, id, branch, nil); {
 	case errors.Is(err, localgit.ErrRejected):
-		return id, cli.WithHint(err, fmt.Sprintf("To open a pull request instead, run: git push %s %s:refs/heads/jaco-%s",
+		return id, cli.WithHint(err, fmt.Sprintf(
+			"To open a pull request instead, run: git push %s %s:refs/heads/jaco-%s",
 			repo.Remote(ctx), id, id.Short()))
 	case err != nil:
 		return id, cli.WithHint(err, "Run the command again.")

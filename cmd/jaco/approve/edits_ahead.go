@@ -12,16 +12,16 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// aheadOfPolicy holds what the user signs once an edit of the trust policy is in force. It comes from a prediction of the
-// cluster's state, so that one question covers the policy too. The nil value holds nothing.
+// aheadOfPolicy holds what the user signs once an edit of the trust policy is in force. It comes from a prediction of
+// the cluster's state, so that one question covers the policy too. The nil value holds nothing.
 type aheadOfPolicy struct {
 	others *editsDraft // nil if the clone has no other edits
 	// renewals replaces the approvals of a removed signer, as far as the user can.
 	renewals reviewGroup
 }
 
-// lookAhead returns nil unless the user's signature puts a policy in force. It also does so after an error, which must not
-// delay the removal of a signer. The other edits then get their own review, which reports the error.
+// lookAhead returns nil unless the user's signature puts a policy in force. It also does so after an error, which must
+// not delay the removal of a signer. The other edits then get their own review, which reports the error.
 func (e *editsReview) lookAhead(ctx context.Context, policy *editsDraft, hasOthers bool) *aheadOfPolicy {
 	future := e.afterPolicy(policy)
 	if future == nil {
@@ -87,8 +87,8 @@ func removesSigner(before, after *signing.Trust) bool {
 	})
 }
 
-// renewals returns the review of the units that need a new approval which the user can give. It omits the units of a draft,
-// which may be nil, because the approval of a change renews a unit too.
+// renewals returns the review of the units that need a new approval which the user can give. It omits the units of a
+// draft, which may be nil, because the approval of a change renews a unit too.
 func (e *editsReview) renewals(ctx context.Context, edited *editsDraft) (reviewGroup, error) {
 	s := e.session
 	st := *e.status
@@ -108,7 +108,8 @@ func (e *editsReview) renewals(ctx context.Context, edited *editsDraft) (reviewG
 			return st.Cluster.Deployment(tag.scope) == needed.Unit
 		})
 		if !isEdited && !needed.Suspect && slices.Contains(needed.Eligible, signer.Signer) {
-			pending := status.Pending{Deployment: needed.Unit, Revision: needed.Revision.String(), Command: needed.Command}
+			pending := status.Pending{Deployment: needed.Unit, Revision: needed.Revision.String(),
+				Command: needed.Command}
 			st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: pending})
 		}
 	}
@@ -171,7 +172,9 @@ func (e *editsReview) renew(ctx context.Context) error {
 		return err
 	}
 	return cli.WithClient(s.global, func(client *rpc.Client) error {
-		after, err := s.awaitTags(ctx, client, func(st *status.Status) bool { return countsApprovals(e.status, st, tags) })
+		after, err := s.awaitTags(ctx, client, func(st *status.Status) bool {
+			return countsApprovals(e.status, st, tags)
+		})
 		if err == nil {
 			e.status = after
 		}

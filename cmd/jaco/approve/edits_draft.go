@@ -152,8 +152,9 @@ func (e *editsReview) hasOtherEnvironments() bool {
 	return e.node != nil && !slices.Equal(e.node.Environments, e.status.Cluster.Environments)
 }
 
-// tagNewEnvironments marks each environment that a draft adds to a folder. The commit's signature cannot approve such an
-// environment, because it also runs shared files that the commit does not change. The author therefore signs a tag too.
+// tagNewEnvironments marks each environment that a draft adds to a folder. The commit's signature cannot approve such
+// an environment, because it also runs shared files that the commit does not change. The author therefore signs a tag
+// too.
 func (e *editsReview) tagNewEnvironments(d *editsDraft) error {
 	for i := range d.group.tags {
 		tag := &d.group.tags[i]

@@ -28,8 +28,8 @@ type editsPusher struct {
 	renewals  []reviewTag // confirmed tags that go to the deployed branch with the commit
 }
 
-// push returns the commit if it has reached the deployed branch. It returns zero if the commit is on a branch for a pull
-// request.
+// push returns the commit if it has reached the deployed branch. It returns zero if the commit is on a branch for a
+// pull request.
 func (p *editsPusher) push(ctx context.Context) (signing.Hash, error) {
 	w := p.workspace
 	commit := p.draft.commit
@@ -53,7 +53,8 @@ func (p *editsPusher) push(ctx context.Context) (signing.Hash, error) {
 		case w.branch.Commit == commit.Parent:
 			return signing.Hash{}, cli.WithHint(refusal, "Your edits are still in the clone. To try again, run: "+again)
 		case attempt == maxPushAttempts:
-			return signing.Hash{}, cli.WithHint(refusal, "Other pushes keep moving the branch. To try again, run: "+again)
+			return signing.Hash{}, cli.WithHint(refusal,
+				"Other pushes keep moving the branch. To try again, run: "+again)
 		}
 		if err := p.checkOnlyImagesChanged(ctx); err != nil {
 			return signing.Hash{}, err
@@ -174,8 +175,8 @@ func (p *editsPusher) pushOwnBranch(ctx context.Context, commit localgit.Commit,
 	return err
 }
 
-// propose pushes a commit to a branch for a pull request, moves the clone to the commit checkout, and prints the next step.
-// It adds the author's tags, which keep the approval through a squash merge.
+// propose pushes a commit to a branch for a pull request, moves the clone to the commit checkout, and prints the next
+// step. It adds the author's tags, which keep the approval through a squash merge.
 func (p *editsPusher) propose(ctx context.Context, id signing.Hash, branch string, checkout signing.Hash) error {
 	s := p.session
 	w := p.workspace

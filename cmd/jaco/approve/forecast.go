@@ -72,8 +72,8 @@ func (b *branchForecaster) addTag(id signing.Hash) {
 	}
 }
 
-// clusterOf returns the environments of the cluster that runs an environment, as far as the policy shows. The default is
-// the policy's first environment.
+// clusterOf returns the environments of the cluster that runs an environment, as far as the policy shows. The default
+// is the policy's first environment.
 func (b *branchForecaster) clusterOf(environment string) []string {
 	if len(b.trust.Environments) == 0 {
 		return nil
@@ -116,7 +116,8 @@ func (b *branchForecaster) forecastsOf(scope string) (all []unitForecast, err er
 	}
 	for _, environments := range clusters {
 		unit := folder
-		if listed := b.clusterOf(environment); environment != "" && folder != signing.ClusterUnit && listed[0] != environment {
+		if listed := b.clusterOf(environment); environment != "" && folder != signing.ClusterUnit &&
+			listed[0] != environment {
 			environments = listed
 			unit = signing.UnitName(listed, folder, environment)
 		}
@@ -133,11 +134,14 @@ func (b *branchForecaster) forecastsOf(scope string) (all []unitForecast, err er
 // its folder had shared files before.
 func (b *branchForecaster) changes(base, head signing.Hash) ([]fleet.Change, error) {
 	changes, err := fleet.Changes(b.repo, b.trust, base, head, func(folder, environment string) bool {
-		return b.hasApproved(signing.QualifiedName(folder, environment), func(u signing.Unit) bool { return u.Environment == "" })
+		return b.hasApproved(signing.QualifiedName(folder, environment), func(u signing.Unit) bool {
+			return u.Environment == ""
+		})
 	})
 	for i, c := range changes {
 		gainsEnvironment := c.From.Environment == "" && c.To.Environment != "" && c.Unit != signing.ClusterUnit
-		if !gainsEnvironment || c.From.Tree.IsZero() || b.hasApproved(c.Scope, func(signing.Unit) bool { return true }) {
+		if !gainsEnvironment || c.From.Tree.IsZero() ||
+			b.hasApproved(c.Scope, func(signing.Unit) bool { return true }) {
 			continue
 		}
 		request := signing.CompareRequest{Unit: c.Unit, Environments: c.Environments, Head: head}

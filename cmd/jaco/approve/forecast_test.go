@@ -292,7 +292,8 @@ func TestReviewWithCombinedApprovals(t *testing.T) {
 	withAndWithoutNode(t, "combine_approvals: true\n"+clitest.TeamRules(2), func(t *testing.T, m *clitest.Team) {
 		m.Propose(clitest.ShopFile, "s/a0/a1/")
 		m.As("bot").Edit("deployments/shop/env/prod/images.env", "s/1/2/").Push()
-		wantParts(t, checkPullRequest(m, "--base origin/main"), "shop@prod waits: 2 of alice, bob, carol must approve it",
+		wantParts(t, checkPullRequest(m, "--base origin/main"),
+			"shop@prod waits: 2 of alice, bob, carol must approve it",
 			"One tag is enough", "!With a merge commit")
 		wantParts(t, m.As("bob").Run("y\n", clitest.SignHead), "shop@prod starts with 2 approvals (alice, bob)", "Pushed", "!uncertain")
 		m.Squash()
@@ -379,7 +380,9 @@ func TestOneTagApprovesAChangeAndARenewal(t *testing.T) {
 	m.Serve()
 	const removeBob = "s/^version: 1/version: 2/; /^  bob:/d; s/bob, carol/carol/; s/alice, bob/alice/"
 	m.As("root").Edit("trust.yaml", removeBob).Push()
-	m.Commit(t, m.Keys["alice"], map[string]string{"deployments/docs/compose.yaml": "services: {web: {image: web:1}}\n"})
+	m.Commit(t, m.Keys["alice"], map[string]string{
+		"deployments/docs/compose.yaml": "services: {web: {image: web:1}}\n",
+	})
 	m.Push()
 	m.WantWaiting("docs")
 	if len(m.Node.Outdated) != 1 {

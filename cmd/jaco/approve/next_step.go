@@ -11,9 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jaco/cli"
 )
 
-// reportSuperseded compares the statuses from before and after a review, and returns the pushed tags that can still start
-// something. A node runs only the newest content, so a change that arrived during the review holds back the reviewed
-// change.
+// reportSuperseded compares the statuses from before and after a review, and returns the pushed tags that can still
+// start something. A node runs only the newest content, so a change that arrived during the review holds back the
+// reviewed change.
 func reportSuperseded(before, after *status.Status, pushed []reviewTag, out io.Writer) (current []reviewTag) {
 	for _, tag := range pushed {
 		newer := supersedingChange(before, after, tag)

@@ -138,7 +138,9 @@ func renderReleases(out io.Writer, isWide bool, tag reviewTag) {
 
 // checkSigned verifies the signature of one tag of a question before the push. If git has not used the expected key, it
 // predicts the outcome of the question's approvals again.
-func (s *reviewSession) checkSigned(b *branchForecaster, approvals []reviewTag, signed reviewTag, expected string) error {
+func (s *reviewSession) checkSigned(
+	b *branchForecaster, approvals []reviewTag, signed reviewTag, expected string,
+) error {
 	if isRequest := approvals[0].scope == ""; isRequest {
 		return nil
 	}

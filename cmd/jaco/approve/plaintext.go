@@ -21,9 +21,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// checkNoPlaintext returns an error if a push of a commit, or of a tag on it, would give the host a secret in plaintext.
-// It checks each commit that is new to the host, because a later removal leaves the secret in the history. If isDraft
-// is set, the commit holds the clone's edits.
+// checkNoPlaintext returns an error if a push of a commit, or of a tag on it, would give the host a secret in
+// plaintext. It checks each commit that is new to the host, because a later removal leaves the secret in the history.
+// If isDraft is set, the commit holds the clone's edits.
 func checkNoPlaintext(ctx context.Context, repo *cli.Clone, tip signing.Hash, isDraft bool) error {
 	search := plaintextSearch{repo: repo, tip: tip}
 	found, err := search.run(ctx, nil)

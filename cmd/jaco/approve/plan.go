@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// planner adds the result of "jaco status plan" to reviews. The plan decides what a cluster refuses, holds and restarts.
-// A forecast only decides who must still sign.
+// planner adds the result of "jaco status plan" to reviews. The plan decides what a cluster refuses, holds and
+// restarts. A forecast only decides who must still sign.
 type planner struct {
 	global *cli.Flags
 	branch *branchForecaster

@@ -36,7 +36,9 @@ func newUnitPlan(plan *dryrun.Plan, unit string) (p unitPlan) {
 			p.refusals = append(p.refusals, r)
 		}
 	}
-	p.isHeld = !plan.Offline && slices.ContainsFunc(plan.DataWaits, func(w dryrun.DataWait) bool { return w.Deployment == unit })
+	p.isHeld = !plan.Offline && slices.ContainsFunc(plan.DataWaits, func(w dryrun.DataWait) bool {
+		return w.Deployment == unit
+	})
 	p.isHeld = p.isHeld || slices.Contains(plan.Held, unit)
 	for _, removal := range plan.WaitingRemovals {
 		if removal.Deployment == unit {
@@ -79,9 +81,10 @@ var (
 	restartsServing     = restartKind{"restarts, and keeps serving", "restart, and keep serving"}
 	restartsInterrupted = restartKind{"restarts, and its clients wait", "restart, and their clients wait"}
 	restartsUnchanged   = restartKind{"restarts", "restart"}
-	moves               = restartKind{"moves to another node, and its clients may wait", "move to other nodes, and their clients may wait"}
-	shrinks             = restartKind{"stops some replicas", "stop some replicas"}
-	stops               = restartKind{"stops", "stop"}
+	moves               = restartKind{"moves to another node, and its clients may wait",
+		"move to other nodes, and their clients may wait"}
+	shrinks = restartKind{"stops some replicas", "stop some replicas"}
+	stops   = restartKind{"stops", "stop"}
 )
 
 // restartsOf returns the running services of a deployment that a plan affects. An offline plan has no replicas, so it
@@ -132,9 +135,12 @@ func isScaledToZero(changes []dryrun.ServiceChange, service string) bool {
 // describeRestarts returns one sentence for the services of each kind, with the interruptions first.
 func describeRestarts(kinds map[string]restartKind) (sentences []string) {
 	for _, kind := range []restartKind{stops, restartsInterrupted, moves, restartsUnchanged, shrinks, restartsServing} {
-		services := slices.DeleteFunc(slices.Sorted(maps.Keys(kinds)), func(name string) bool { return kinds[name] != kind })
+		services := slices.DeleteFunc(slices.Sorted(maps.Keys(kinds)), func(name string) bool {
+			return kinds[name] != kind
+		})
 		if len(services) > 0 {
-			sentences = append(sentences, strings.Join(services, ", ")+" "+cluster.OneOrMany(len(services), kind.one, kind.many))
+			sentences = append(sentences, strings.Join(services, ", ")+" "+cluster.OneOrMany(len(services), kind.one,
+				kind.many))
 		}
 	}
 	return sentences

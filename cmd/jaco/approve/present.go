@@ -93,7 +93,9 @@ func predictGroup(b *branchForecaster, tags []reviewTag, key string) []reviewTag
 	for i := range tags {
 		tags[i].outcome = predictTag(b, tags[i], key)
 		// Each tag on an unsigned commit releases the same changes.
-		tags[i].outcome.releases = slices.DeleteFunc(tags[i].outcome.releases, func(r review.Release) bool { return shown[r.Name] })
+		tags[i].outcome.releases = slices.DeleteFunc(tags[i].outcome.releases, func(r review.Release) bool {
+			return shown[r.Name]
+		})
 		for _, r := range tags[i].outcome.releases {
 			shown[r.Name] = !tags[i].outcome.cannotCount()
 		}
@@ -114,9 +116,11 @@ func (s *reviewSession) encode(groups []reviewGroup) error {
 	for _, g := range groups {
 		for i, section := range g.sections {
 			item := encodedReview{Review: section.Review}
-			if at := slices.IndexFunc(g.tags, func(tag reviewTag) bool { return tag.scope != "" && tag.section == i }); at >= 0 {
+			if at := slices.IndexFunc(g.tags,
+				func(tag reviewTag) bool { return tag.scope != "" && tag.section == i }); at >= 0 {
 				predicted := predictTag(s.branch, g.tags[at], s.key)
-				item.Outcomes, item.Releases = predicted.outcomes, predicted.releases
+				item.Outcomes = predicted.outcomes
+				item.Releases = predicted.releases
 			}
 			all = append(all, item)
 		}

@@ -76,7 +76,8 @@ func deploymentKeys(
 	return names
 }
 
-// foreignReader returns an error if a change of the group lets one environment read another's secret. Call nameKeys first.
+// foreignReader returns an error if a change of the group lets one environment read another's secret. Call nameKeys
+// first.
 func (g *reviewGroup) foreignReader() error {
 	for _, tag := range g.tags {
 		isRequest := tag.scope == ""

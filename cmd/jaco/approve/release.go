@@ -64,7 +64,9 @@ func (t releaseTask) review(ctx context.Context, s *reviewSession) error {
 }
 
 // newReleaser asks the cluster which commit the source environment runs. Unless it is "", the revision selects another commit.
-func (s *reviewSession) newReleaser(ctx context.Context, client *rpc.Client, p images.Promotion, revision string) (*releaser, error) {
+func (s *reviewSession) newReleaser(
+	ctx context.Context, client *rpc.Client, p images.Promotion, revision string,
+) (*releaser, error) {
 	cli.AwaitHead(ctx, client)
 	cluster, err := images.ReadCluster(ctx, client)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
-// renderReview prints the sections without their dangers, which belong to the verdict. Wide output adds the details that
-// repeat or explain other lines. All text from the repository or the cluster passes through review.Printable.
+// renderReview prints the sections without their dangers, which belong to the verdict. Wide output adds the details
+// that repeat or explain other lines. All text from the repository or the cluster passes through review.Printable.
 func renderReview(out io.Writer, isWide bool, sections ...reviewSection) {
 	for _, set := range setsOf(sections) {
 		setPrinter{out: out, colours: terminal.NewTable(out).Colours, isWide: isWide, set: set}.print()
@@ -147,5 +147,6 @@ func summaryRepeatsFiles(r *review.Review) bool {
 		_, isEncrypted := sops.FormatOf(f.Path)
 		return isEncrypted && f.Summary == ""
 	}
-	return slices.ContainsFunc(r.Files, isSummarized) && !slices.ContainsFunc(r.Files, isIrregular) && !r.HasUnnamedKeys()
+	return slices.ContainsFunc(r.Files, isSummarized) && !slices.ContainsFunc(r.Files, isIrregular) &&
+		!r.HasUnnamedKeys()
 }

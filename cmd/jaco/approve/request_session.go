@@ -74,7 +74,8 @@ func renderRequest(out io.Writer, p *preparedRequest) {
 
 // checkRequestKey returns an error if the cluster would ignore a signed request, because trust.yaml does not list its key.
 func checkRequestKey(b *branchForecaster, tag reviewTag) error {
-	if _, err := keyOfTag(b, tag); err != nil && b.Node != nil { // without the node's state, another policy may be in force
+	// Without the node's state, another policy may be in force.
+	if _, err := keyOfTag(b, tag); err != nil && b.Node != nil {
 		return unacceptedSignature(tag, err)
 	}
 	return nil

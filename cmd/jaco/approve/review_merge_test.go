@@ -160,7 +160,8 @@ func TestReviewOfADeploymentOnSharedFiles(t *testing.T) {
 		m.Push()
 		m.WantWaiting()
 		m.Propose("deployments/wiki/compose.yaml deployments/lab/compose.yaml", "s/a0/a1/")
-		wantParts(t, m.As("bob").Run("y\n", clitest.SignHead), "lab@staging, wiki@", " and wiki@", " start with 1 approval",
+		wantParts(t, m.As("bob").Run("y\n", clitest.SignHead), "lab@staging, wiki@", " and wiki@",
+			" start with 1 approval",
 			"!lab@prod", "!which is new")
 		m.Squash()
 		m.WantWaiting()

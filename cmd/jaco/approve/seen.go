@@ -17,8 +17,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// A push can succeed without reaching the cluster, for example if the remote is a fork. The limits below allow for a git
-// host whose replicas lag.
+// A push can succeed without reaching the cluster, for example if the remote is a fork. The limits below allow for a
+// git host whose replicas lag.
 const (
 	commitPolls    = 3
 	commitPollWait = time.Second
@@ -43,7 +43,9 @@ func (s *reviewSession) awaitCommit(ctx context.Context, id signing.Hash) error 
 }
 
 // awaitTags makes the cluster poll the repository, and returns its status once isSeen accepts it.
-func (s *reviewSession) awaitTags(ctx context.Context, client *rpc.Client, isSeen func(*status.Status) bool) (*status.Status, error) {
+func (s *reviewSession) awaitTags(
+	ctx context.Context, client *rpc.Client, isSeen func(*status.Status) bool,
+) (*status.Status, error) {
 	cli.AwaitHead(ctx, client)
 	waiting, cancel := context.WithTimeout(ctx, tagTimeout)
 	defer cancel()
@@ -93,8 +95,9 @@ func (s *reviewSession) unseenError(ctx context.Context, client *rpc.Client, sub
 	remote := s.repo.Remote(ctx)
 	hint := "To see why, run: jaco status sync"
 	if st, err := client.Status(ctx); err == nil && st.Sync.State != cluster.SyncUnreachable {
-		hint = review.Printable(fmt.Sprintf("It follows the branch %s of %s. If %s is another repository, such as a fork, "+
-			"give the branch another remote with `git branch --set-upstream-to`.", st.Sync.Branch, st.Sync.Repo, remote))
+		const format = "It follows the branch %s of %s. If %s is another repository, such as a fork, " +
+			"give the branch another remote with `git branch --set-upstream-to`."
+		hint = review.Printable(fmt.Sprintf(format, st.Sync.Branch, st.Sync.Repo, remote))
 	}
 	err := fmt.Errorf("%s is on the remote %s, but the cluster has not seen it", subject, remote)
 	return &cli.ExitCodeError{Code: cli.ExitNotConverged, Err: cli.WithHint(err, hint)}
@@ -110,7 +113,8 @@ func (s *reviewSession) checkRemote(ctx context.Context, st *status.Status) erro
 	}
 	upstream := status.ShellName(matching[0] + "/" + st.Sync.Branch)
 	return cli.WithHint(
-		fmt.Errorf("the branch %s follows the remote %s, but the cluster follows %s", st.Sync.Branch, remote, matching[0]),
+		fmt.Errorf("the branch %s follows the remote %s, but the cluster follows %s", st.Sync.Branch, remote,
+			matching[0]),
 		"To change that, run: git branch --set-upstream-to "+upstream+" "+status.ShellName(st.Sync.Branch),
 	)
 }

@@ -19,8 +19,8 @@ const (
 	unknownKeyHint = "Set user.signingkey to a key that trust.yaml lists, or ask a root signer to add your key."
 )
 
-// signTags signs the tags, and sets their ids. The clone gets no ref before the push, so that no later `git push --tags`
-// publishes a tag that was not pushed.
+// signTags signs the tags, and sets their ids. The clone gets no ref before the push, so that no later `git push
+// --tags` publishes a tag that was not pushed.
 func signTags(ctx context.Context, repo *cli.Clone, tags []reviewTag) error {
 	for i, tag := range tags {
 		if err := checkNoPlaintext(ctx, repo, tag.commit, false); err != nil { // git sends the tag's commits too

@@ -69,7 +69,8 @@ func (g *reviewGroup) dangers() (lines []string) {
 	}
 	for _, tag := range g.tags {
 		for _, r := range tag.outcome.releases {
-			for _, danger := range append([]string{"this also releases the change at " + r.Head.Short()}, r.Dangers...) {
+			for _, danger := range append([]string{"this also releases the change at " + r.Head.Short()},
+				r.Dangers...) {
 				lines = append(lines, r.Name+": "+danger)
 			}
 		}

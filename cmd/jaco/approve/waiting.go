@@ -172,7 +172,9 @@ func (b *inbox) sign(ctx context.Context, client *rpc.Client, r *clusterReviewer
 		return err
 	}
 	b.wasSigned = true
-	after, err := s.awaitTags(ctx, client, func(st *status.Status) bool { return countsApprovals(r.status, st, pushed) })
+	after, err := s.awaitTags(ctx, client, func(st *status.Status) bool {
+		return countsApprovals(r.status, st, pushed)
+	})
 	if err == nil {
 		b.approved = append(b.approved, reportSuperseded(r.status, after, pushed, s.out)...)
 	}

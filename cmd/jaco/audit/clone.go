@@ -25,7 +25,8 @@ type clone struct {
 func readClone(ctx context.Context, dir, branch string) (*clone, error) {
 	c := &clone{dir: dir, branchCommits: map[string]bool{}, tags: map[string]string{}}
 	var refs []string
-	for _, ref := range []string{"refs/remotes/" + localgit.RemoteOf(ctx, dir, branch) + "/" + branch, "refs/heads/" + branch} {
+	for _, ref := range []string{"refs/remotes/" + localgit.RemoteOf(ctx, dir, branch) + "/" + branch,
+		"refs/heads/" + branch} {
 		if _, err := localgit.Output(ctx, c.dir, "rev-parse", "--verify", "--quiet", "--end-of-options", ref+"^{commit}"); err == nil {
 			refs = append(refs, ref)
 		}

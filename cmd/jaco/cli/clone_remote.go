@@ -54,8 +54,8 @@ func (c *Clone) FetchProposals(ctx context.Context) {
 // FetchUpstream fetches the upstream of the current branch, unless this run has already done so.
 func (c *Clone) FetchUpstream(ctx context.Context) { c.fetcher.FetchUpstream(ctx, c.Dir) }
 
-// FetchDeployed returns the head of the deployed branch. If the cluster has accepted a newer commit than an earlier fetch
-// of this run has found, it fetches again. The commit may be zero.
+// FetchDeployed returns the head of the deployed branch. If the cluster has accepted a newer commit than an earlier
+// fetch of this run has found, it fetches again. The commit may be zero.
 func (c *Clone) FetchDeployed(ctx context.Context, accepted signing.Hash) (BranchTip, error) {
 	isFresh := c.Fetch(ctx)
 	tip, err := c.Branch(ctx, c.TrackingRef(ctx, c.deployed))
@@ -83,7 +83,8 @@ func (c *Clone) FetchCommit(ctx context.Context, hash string) (signing.Hash, err
 	}
 	if errors.Is(err, signing.ErrNotFound) {
 		return id, WithHint(fmt.Errorf("the cluster names commit %s, which this clone does not have", id.Short()),
-			"Check that the clone and the cluster belong to the same repository. In a shallow clone, run `git fetch --unshallow`.")
+			"Check that the clone and the cluster belong to the same repository. "+
+				"In a shallow clone, run `git fetch --unshallow`.")
 	}
 	return id, err
 }

@@ -49,7 +49,9 @@ func CompleteDeployment(global *Flags, parts Parts, words ...string) cobra.Compl
 			}
 			return err
 		})
-		isUnusable := func(name string) bool { return !strings.HasPrefix(name, typed) || status.ShellName(name) != name }
+		isUnusable := func(name string) bool {
+			return !strings.HasPrefix(name, typed) || status.ShellName(name) != name
+		}
 		names = slices.DeleteFunc(names, isUnusable)
 		slices.Sort(names)
 		return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp

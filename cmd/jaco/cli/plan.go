@@ -33,7 +33,8 @@ func PlanOnNode(ctx context.Context, global *Flags, files []dryrun.File) (plan *
 
 // Files returns the selected files of a commit or tree that can affect a cluster.
 func (c *Clone) Files(ctx context.Context, tree signing.Hash, selects func(path string) bool) ([]dryrun.File, error) {
-	entries, err := c.Output(ctx, append([]string{"ls-tree", "-r", "-z", "--full-tree", tree.String(), "--"}, fleetPaths()...)...)
+	entries, err := c.Output(ctx, append([]string{"ls-tree", "-r", "-z", "--full-tree", tree.String(), "--"},
+		fleetPaths()...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,8 @@ func (c Commit) RunHooks(ctx context.Context, dir string, messages io.Writer) (m
 	}
 	arguments := map[string][]string{"prepare-commit-msg": {file, "message"}, "commit-msg": {file}}
 	for _, hook := range commitHooks {
-		cmd := index.command(ctx, append([]string{"hook", "run", "--ignore-missing", hook, "--"}, arguments[hook]...)...)
+		cmd := index.command(ctx, append([]string{"hook", "run", "--ignore-missing", hook, "--"},
+			arguments[hook]...)...)
 		cmd.Env = append(cmd.Env, "GIT_EDITOR=:")
 		cmd.Stdout = messages
 		cmd.Stderr = messages

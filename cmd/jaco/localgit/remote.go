@@ -68,7 +68,8 @@ func ownerAndName(url string) string {
 // Fetcher is the only code that fetches. One run of a command has one Fetcher, because each login at the git host may
 // need a passphrase or the touch of a security key.
 type Fetcher struct {
-	// Stderr returns the writer for git's messages, and for the warning after a failure. If it is nil, they are discarded.
+	// Stderr returns the writer for git's messages, and for the warning after a failure. If it is nil, they are
+	// discarded.
 	Stderr func() io.Writer
 	// WantsProposals makes each fetch update Proposals too.
 	WantsProposals bool

@@ -51,7 +51,8 @@ func (p *Result) baseOf(ctx context.Context, repo *cli.Clone, base string) (cli.
 	if base == "" {
 		name := cmp.Or(p.Branch, "main")
 		repo.SetDeployed(name)
-		if tip, err := repo.Branch(ctx, repo.TrackingRef(ctx, name)); err == nil && repo.Contains(ctx, tip.Commit, p.Against) {
+		if tip, err := repo.Branch(ctx, repo.TrackingRef(ctx, name)); err == nil &&
+			repo.Contains(ctx, tip.Commit, p.Against) {
 			return tip, nil
 		}
 		return cli.BranchTip{Commit: p.Against, Revision: p.Against.Short(), Name: name}, nil

@@ -232,7 +232,8 @@ func RunStatusPatch(cmd *cobra.Command, client *rpc.Client, t cli.Target, flags 
 		}
 		command = statusPatchCommand(d.DisplayName())
 	}
-	job := patchJob{tree: tree, command: command, flags: flags, clusters: []patchProblems{problemsInStatus(st, t.Deployment)}}
+	job := patchJob{tree: tree, command: command, flags: flags,
+		clusters: []patchProblems{problemsInStatus(st, t.Deployment)}}
 	job.clusters[0].addApprovedNeeds(cmd.Context(), tree.dir, st)
 	if t.Deployment == "" {
 		job.scope = &patchScope{branch: st.Sync.Branch}

@@ -52,7 +52,8 @@ func (u *update) historyOf(ctx context.Context, dataKey []byte) (versions []*sop
 	log, err := u.repo.Output(ctx, slices.Concat([]string{"log"}, strings.Fields(visited), []string{
 		"--format=%H", "--raw", "--no-abbrev", "--no-renames", "--no-show-signature", "--no-follow",
 		"--root", "-m", "--full-history", "--date-order", "--reverse",
-		"--branches", "--remotes", "--glob=refs/*/approve/*", "--glob=refs/jaco/*", "HEAD", u.readers.cluster.Position.Commit.String(), "--", "*.sops.*",
+		"--branches", "--remotes", "--glob=refs/*/approve/*", "--glob=refs/jaco/*", "HEAD",
+		u.readers.cluster.Position.Commit.String(), "--", "*.sops.*",
 	})...)
 	if err != nil {
 		return nil, origin, err

@@ -363,7 +363,9 @@ func printReaders(out io.Writer, named *file, updates []*update) {
 func printReaderNotes(out io.Writer, updates []*update) {
 	var notes []string
 	for _, u := range updates {
-		notes = append(notes, slices.DeleteFunc(u.readers.notes, func(note string) bool { return slices.Contains(notes, note) })...)
+		notes = append(notes, slices.DeleteFunc(u.readers.notes, func(note string) bool {
+			return slices.Contains(notes, note)
+		})...)
 	}
 	for _, note := range notes {
 		fmt.Fprintln(out, terminal.Sanitize(note))

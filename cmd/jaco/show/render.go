@@ -199,7 +199,8 @@ func renderSync(out io.Writer, st *status.Status, wide bool) error {
 			continue
 		}
 		fmt.Fprintln(out)
-		renderLabelled(out, "Waiting  ", fmt.Sprintf("%s at %s: %s", st.Cluster.DisplayName(p.Deployment), terminal.ShortID(p.Revision), p.Summary()))
+		renderLabelled(out, "Waiting  ", fmt.Sprintf("%s at %s: %s", st.Cluster.DisplayName(p.Deployment),
+			terminal.ShortID(p.Revision), p.Summary()))
 		if wide && p.Reason != p.Summary() {
 			renderLabelled(out, "Reason   ", p.Reason)
 		}

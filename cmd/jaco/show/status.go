@@ -60,8 +60,9 @@ func Command(global *cli.Flags) *cobra.Command {
 		Long: `Show the sync state and health of all deployments, or the replicas of one
 deployment or service. REVISION is the commit that runs. TARGET appears if another
 commit should run. Add -o wide for whole reasons and ignored compose fields.`,
-		Example: "  jaco status\n  jaco status shop/api\n  jaco status --wait --revision $SHA\n  jaco status shop --patch --sign",
-		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
+		Example: "  jaco status\n  jaco status shop/api\n  jaco status --wait --revision $SHA\n" +
+			"  jaco status shop --patch --sign",
+		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			target, err := cli.ParseTarget(args)
 			if err != nil {

@@ -243,7 +243,8 @@ func checkConvergence(st *status.Status, head string, t cli.Target) waitOutcome 
 		case p.Invalid:
 			return waitOutcome{done: true, message: strings.TrimSpace(p.Reason + "\n" + p.Command), summary: "trust.yaml is invalid"}
 		default:
-			pending.add(fmt.Sprintf("change %s is pending: %s", terminal.ShortID(p.Revision), p.Summary()), awaitedApproval(&st.Cluster, &p))
+			pending.add(fmt.Sprintf("change %s is pending: %s", terminal.ShortID(p.Revision), p.Summary()),
+				awaitedApproval(&st.Cluster, &p))
 		}
 	}
 	for i := range st.Deployments {

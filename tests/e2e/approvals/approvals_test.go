@@ -124,7 +124,8 @@ func (p *play) saidToPeople(change string) {
 	p.T.Helper()
 	for _, words := range [][]string{{"status", "sync"}, {"status", "production"}} {
 		out := p.Any().Jaco(words...)
-		for _, part := range []string{"production", change[:12], "bob must approve it", "by alice", stage.PrintedCommand(out)} {
+		for _, part := range []string{"production", change[:12], "bob must approve it", "by alice",
+			stage.PrintedCommand(out)} {
 			if part == "" || !strings.Contains(out, part) {
 				p.T.Fatal(fmt.Sprintf("jaco %s does not say %q:\n%s", strings.Join(words, " "), part, out))
 			}

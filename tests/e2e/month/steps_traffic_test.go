@@ -36,7 +36,8 @@ func failOrders(m *month) {
 		return message != "", strings.Join(chat.Messages(""), "\n")
 	}, m)
 	m.t.Logf("after %s:\n%s", time.Since(began).Round(time.Second), message)
-	m.mustPrint("jaco status shop@prod", `Requests +\d+ in the last 2 minutes,.* \d+ errors.*\nFailing +web: \d+ for "/`)
+	m.mustPrint("jaco status shop@prod",
+		`Requests +\d+ in the last 2 minutes,.* \d+ errors.*\nFailing +web: \d+ for "/`)
 	m.mustPrint(printedCommand(m, m.Any().Jaco("status", "shop@prod"), "To read the logs"), "the order was refused")
 
 	m.bob.Run(printedCommand(m, message, "To roll back") + " --yes")

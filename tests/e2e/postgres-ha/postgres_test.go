@@ -235,7 +235,8 @@ func (r *recipe) restore() {
 	if restored := r.storedRows(); !slices.Equal(restored, saved) {
 		r.t.Errorf("the restore has %d rows, want %d", len(restored), len(saved))
 	}
-	if out, code := r.shell().Try("jaco audit review pg/admin --exec 'sh /usr/local/bin/restore' --sign --yes"); code == 0 {
+	out, code := r.shell().Try("jaco audit review pg/admin --exec 'sh /usr/local/bin/restore' --sign --yes")
+	if code == 0 {
 		r.t.Errorf("the backup was copied a second time:\n%s", out)
 	}
 }

@@ -161,8 +161,10 @@ func (n *VerifyingNode) Status() *status.Status {
 	outcomes.Derive(st)
 	st.Sync.Releases = diagnosis.ProposedReleases(st, n.releases)
 	for _, o := range n.Outdated {
-		st.Sync.Outdated = append(st.Sync.Outdated, status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(), Command: o.Command,
-			Reason: o.Reason, Eligible: o.Eligible}})
+		st.Sync.Outdated = append(st.Sync.Outdated,
+			status.Outdated{Pending: status.Pending{Deployment: o.Unit, Revision: o.Revision.String(),
+				Command: o.Command,
+				Reason:  o.Reason, Eligible: o.Eligible}})
 	}
 	for _, p := range n.Pending {
 		u := n.At.Units[p.Unit]
