@@ -89,11 +89,11 @@ func receivesIngress(v *verified.View, r cluster.Replica) bool {
 
 // wanted reports whether the accepted revision declares any replicas of r's service.
 func (d *differ) wanted(r cluster.Replica) bool {
-	a := d.view.Deployments[r.Deployment].Scaled()
+	a := d.view.Deployments[r.Deployment]
 	if a == nil || a.Desired == nil {
 		return false
 	}
-	s := a.Desired.Service(r.Service)
+	s := a.Interventions.Scale(a.Desired).Service(r.Service)
 	return s != nil && (s.Mode == desired.Global || s.Replicas > 0)
 }
 

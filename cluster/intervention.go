@@ -98,9 +98,18 @@ func (t *applier) endInterventions(deployment string) error {
 	return nil
 }
 
-// InterventionsInForce returns the requests for which TagRequest.IsInterventionInForce holds, oldest first.
-func (s *Snapshot) InterventionsInForce() (inForce []TagRequest) {
-	tagRequests().walk(s.tables, func(q *TagRequest) bool {
+// Interventions reads the requests of a snapshot for which TagRequest.IsInterventionInForce holds.
+type Interventions struct{ tables *tables }
+
+// Interventions returns the maintenance and scale requests that are in force.
+func (s *Snapshot) Interventions() Interventions { return Interventions{s.tables} }
+
+// Version changes with every tag request, and therefore with the interventions.
+func (in Interventions) Version() Version { return tagRequests().version(in.tables, allRecords()) }
+
+// List returns the requests, oldest first.
+func (in Interventions) List() (inForce []TagRequest) {
+	tagRequests().walk(in.tables, func(q *TagRequest) bool {
 		if q.IsInterventionInForce() {
 			inForce = append(inForce, *q)
 		}
@@ -110,9 +119,9 @@ func (s *Snapshot) InterventionsInForce() (inForce []TagRequest) {
 	return inForce
 }
 
-// HasInterventionAfter reports whether an intervention that is in force has begun after a raft index.
-func (s *Snapshot) HasInterventionAfter(index uint64) (found bool) {
-	tagRequests().walk(s.tables, func(q *TagRequest) bool {
+// HasNewerThan reports whether any of the requests took effect after a raft index.
+func (in Interventions) HasNewerThan(index uint64) (found bool) {
+	tagRequests().walk(in.tables, func(q *TagRequest) bool {
 		found = q.ModifyIndex > index && q.IsInterventionInForce()
 		return !found
 	}, allRecords())

@@ -301,6 +301,6 @@ func (s *Snapshot) FindToken(nameOrID string) *Token {
 }
 
 // IssuerRemoved reports whether the node that issued a token has left the cluster since.
-func (s *Snapshot) IssuerRemoved(k *Token) bool {
+func (k *Token) IssuerRemoved(s *Snapshot) bool {
 	return k.issuerRemoved(nodes().get(s.tables, k.Node))
 }

@@ -41,9 +41,6 @@ func (s *Snapshot) CertificatesVersion() Version {
 	return certificates().version(s.tables, allRecords())
 }
 
-// TagRequestsVersion returns the version of the tag requests.
-func (s *Snapshot) TagRequestsVersion() Version { return tagRequests().version(s.tables, allRecords()) }
-
 // TokensVersion returns the version of the result of Tokens.
 func (s *Snapshot) TokensVersion() Version { return tokens().version(s.tables, allRecords()) }
 

@@ -283,7 +283,7 @@ func (s *Scheduler) input() (Input, bool) {
 	if view == nil || meta == nil {
 		return Input{}, false
 	}
-	if claim, ok := snap.LastClaim(); ok && claim.Number > view.Claim || view.MissesIntervention(snap) {
+	if claim, ok := snap.LastClaim(); ok && claim.Number > view.Claim || view.Intervened.IsBehind(snap) {
 		return Input{}, false
 	}
 	now := TimeOf(snap, s.config.Clock())

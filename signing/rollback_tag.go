@@ -72,7 +72,7 @@ func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, t
 	if err != nil {
 		return r, err
 	}
-	enough := t.rollbackApprovals(RollbackOptionsOf(a.Name))
+	enough := RollbackOptionsOf(a.Name).approvals(t)
 	paths := r.Paths
 	if enough == 0 && !tree.IsZero() && !target.IsZero() {
 		files, err := newHistory(src).changedFiles(path.Join(deployDir, folder), tree, target)
@@ -93,13 +93,13 @@ func (t *Trust) SignedRollback(a *RequestTag, src Source, folder string, tree, t
 	return r, nil
 }
 
-// rollbackApprovals returns the number of signers that trust.yaml sets for a rollback, or 0. A downgrade includes a
+// approvals returns the number of signers that trust.yaml sets for a rollback, or 0. A downgrade includes a
 // rollback, so it must meet both of the older fields.
-func (t *Trust) rollbackApprovals(options RollbackOptions) int {
+func (o RollbackOptions) approvals(t *Trust) int {
 	switch {
 	case t.EmergencyApprovals > 0:
 		return t.EmergencyApprovals
-	case !options.Downgrade:
+	case !o.Downgrade:
 		return t.RollbackApprovals
 	case t.RollbackApprovals == 0 || t.DowngradeApprovals == 0:
 		return 0

@@ -44,15 +44,15 @@ func setIntervention(a *status.Action, in Input, q *cluster.TagRequest, all []cl
 		a.Reason = describeApprovals("the request", q.InterventionSigners(all, in.Now), q)
 		a.Approve = verified.InterventionCommand(in.View.DisplayName(q.Deployment), o)
 	default:
-		a.State, a.Reason = interventionState(in, q)
+		a.State, a.Reason = interventionState(in.View, q)
 	}
 }
 
 // interventionState returns the state of the newest tag that has taken effect for its subject.
-func interventionState(in Input, q *cluster.TagRequest) (status.TagState, string) {
+func interventionState(view *verified.View, q *cluster.TagRequest) (status.TagState, string) {
 	wanted := q.Intervention()
-	name := in.View.DisplayName(q.Deployment)
-	a := in.View.Deployments[q.Deployment]
+	name := view.DisplayName(q.Deployment)
+	a := view.Deployments[q.Deployment]
 	if a == nil {
 		return status.TagFailed, "the deployment was removed"
 	}
@@ -62,7 +62,7 @@ func interventionState(in Input, q *cluster.TagRequest) (status.TagState, string
 		inForce = a.Interventions[at].Intervention
 	}
 	switch {
-	case inForce != wanted && q.ModifyIndex > in.View.InterventionsIndex:
+	case inForce != wanted && q.ModifyIndex > view.Intervened.Index:
 		return status.TagPending, "the tag is being verified"
 	case inForce != wanted:
 		return status.TagFailed, "the trust policy no longer accepts the signers of this request: push a new tag"

@@ -114,7 +114,7 @@ func (b *builder) routes(deployment string) []Route {
 	out := make([]Route, len(a.Desired.Routes))
 	for i := range out {
 		route := &a.Desired.Routes[i]
-		out[i] = Route{Deployment: deployment, Route: *route, Maintenance: a.InMaintenance()}
+		out[i] = Route{Deployment: deployment, Route: *route, Maintenance: a.Interventions.HasMaintenance()}
 		if route.RedirectTo() == "" {
 			out[i].Backends = pools.withLastResort(route, pools.keepEarlierPorts(route, pools.backendsFor(route)))
 			out[i].Replacing = pools.replacing[route.Service]

@@ -15,7 +15,7 @@ import (
 // Intervention is maintenance or a replica count that is in force, and whose tags this node has verified.
 //
 // Accepted.Desired keeps the declared replica counts, because they return when the intervention ends. The rules that
-// protect data therefore judge those counts. View.Scaled returns the counts that should run.
+// protect data therefore judge those counts. Interventions.Scale returns the counts that should run.
 type Intervention struct {
 	signing.Intervention
 	Tag     string   // the tag that completed the request
@@ -23,55 +23,59 @@ type Intervention struct {
 	Since   time.Time
 }
 
-// MissesIntervention reports whether the state has an intervention that the node is about to verify. Acting on the view
-// would interrupt that intervention, for example while a restarted node replays its log.
-func (v *View) MissesIntervention(s *cluster.Snapshot) bool {
-	return s.HasInterventionAfter(v.InterventionsIndex)
+// Interventions lists the interventions of one deployment.
+type Interventions []Intervention
+
+// HasMaintenance reports whether the routes of the deployment must serve no client.
+func (all Interventions) HasMaintenance() bool {
+	return slices.ContainsFunc(all, func(o Intervention) bool { return o.Action == signing.ActionMaintenance })
 }
 
-// InMaintenance reports whether the routes of the deployment must serve no client. The receiver may be nil.
-func (a *Accepted) InMaintenance() bool {
-	isMaintenance := func(o Intervention) bool { return o.Action == signing.ActionMaintenance }
-	return a != nil && slices.ContainsFunc(a.Interventions, isMaintenance)
-}
-
-// Scaled returns the revision with the replica counts of its interventions. It ignores a count that CheckScale
-// refuses for this revision. The receiver may be nil.
-func (a *Accepted) Scaled() *Accepted {
-	if a == nil || a.Desired == nil {
-		return a
-	}
-	scaled := a
-	for _, o := range a.Interventions {
-		if o.Action != signing.ActionScale || CheckScale(a.Desired, o.Service, o.Replicas) != nil {
+// Scale returns a revision with the requested numbers of replicas. It ignores a number that CheckScale refuses for this
+// revision. The revision may be nil.
+func (all Interventions) Scale(d *desired.Deployment) *desired.Deployment {
+	scaled := d
+	for _, o := range all {
+		if d == nil || o.Action != signing.ActionScale || CheckScale(d, o.Service, o.Replicas) != nil {
 			continue
 		}
-		if scaled == a {
-			scaled = new(*a)
-			scaled.Desired = new(*a.Desired)
-			scaled.Desired.Services = slices.Clone(a.Desired.Services)
+		if scaled == d {
+			scaled = new(*d)
+			scaled.Services = slices.Clone(d.Services)
 		}
-		scaled.Desired.Service(o.Service).Replicas = o.Replicas
+		scaled.Service(o.Service).Replicas = o.Replicas
 	}
 	return scaled
 }
 
-// Scaled returns the view with Accepted.Scaled applied to each deployment. Call it after the rollbacks and holds have
+// Intervened describes the interventions of a whole view.
+type Intervened struct {
+	Deployments []string // sorted
+	Index       uint64   // the raft index of the state from which the node has read them
+}
+
+// IsBehind reports whether the state has an intervention that the node is about to verify. Acting on the view would
+// interrupt that intervention, for example while a restarted node replays its log.
+func (in Intervened) IsBehind(s *cluster.Snapshot) bool {
+	return s.Interventions().HasNewerThan(in.Index)
+}
+
+// Scale returns a view with Interventions.Scale applied to each deployment. Call it after the rollbacks and holds have
 // selected the revisions.
-func (v *View) Scaled() *View {
-	scaled := v
-	for _, name := range v.Intervened {
-		a := v.Deployments[name].Scaled()
-		if a == v.Deployments[name] {
-			continue
-		}
-		if scaled == v {
-			scaled = new(*v)
-			scaled.Deployments = maps.Clone(v.Deployments)
-		}
-		scaled.Deployments[name] = a
+func (in Intervened) Scale(v *View) *View {
+	if len(in.Deployments) == 0 {
+		return v
 	}
-	return scaled
+	scaled := *v
+	scaled.Deployments = maps.Clone(v.Deployments)
+	for _, name := range in.Deployments {
+		if a := v.Deployments[name]; a != nil {
+			changed := *a
+			changed.Desired = a.Interventions.Scale(a.Desired)
+			scaled.Deployments[name] = &changed
+		}
+	}
+	return &scaled
 }
 
 // CheckScale returns an error unless a tag may set the replica count of a service. A tag cannot start what the files

@@ -63,7 +63,7 @@ func (v *View) Limits(deployment, service string) []Limit {
 		if spec == nil {
 			continue
 		}
-		for _, s := range slices.Compact([]*desired.Service{spec, a.Scaled().Desired.Service(service)}) {
+		for _, s := range slices.Compact([]*desired.Service{spec, a.Interventions.Scale(a.Desired).Service(service)}) {
 			limits = append(limits, LimitOf(s))
 			if s.Rollback != nil && a != v.Deployments[deployment] {
 				limits = append(limits, LimitOf(s.GoingBack()))

@@ -37,7 +37,7 @@ func RevokeReason(s *cluster.Snapshot, view *View, k *cluster.Token) string {
 	if k.RevokeReason != "" || k.UsedBy != "" {
 		return k.RevokeReason
 	}
-	if s.IssuerRemoved(k) {
+	if k.IssuerRemoved(s) {
 		return "the issuing node " + k.Node + " was removed"
 	}
 	if view == nil || k.Owner == "" {

@@ -45,9 +45,8 @@ type View struct {
 	ImageTagRules []signing.ImageTagRule
 	// EmergenciesNeedTeam lists the deployments for which status offers emergency_approvals. It is sorted.
 	EmergenciesNeedTeam []string
-	// Intervened lists the deployments that have Accepted.Interventions, as of the raft index InterventionsIndex.
-	Intervened         []string
-	InterventionsIndex uint64
+	// Intervened describes the deployments that have Accepted.Interventions.
+	Intervened Intervened
 	// StaleRecoveryKeys holds the indexes in backup.recovery_keys of the keys that belong to a former signer, that a
 	// signer has replaced, or that trust.yaml revokes.
 	StaleRecoveryKeys []int
@@ -264,7 +263,7 @@ type Accepted struct {
 	// were accepted before release 0.4.
 	PathDates PathDates
 	// Interventions is the same in all revisions of a deployment.
-	Interventions []Intervention
+	Interventions Interventions
 	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
 	// replicas may have to be restarted during a rollout. The other retained revisions are linked in
 	// the same way; see InUse.

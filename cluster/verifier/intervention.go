@@ -1,65 +1,93 @@
 package verifier
 
 import (
+	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// addInterventions adds the interventions of the cluster state to a new view, if their tags are valid under the
-// record's trust policy. An intervention therefore ends when that policy no longer accepts its signers, for example
-// after a key was revoked.
-func (v *Verifier) addInterventions(view *verified.View, record *Record, snapshot *cluster.Snapshot) {
-	v.interventionsOf = snapshot.TagRequestsVersion()
-	v.interventionTags = snapshot.InterventionsInForce()
-	view.InterventionsIndex = snapshot.Index()
-	if len(v.interventionTags) == 0 {
+// interventionVerifier verifies the maintenance and scale tags that the cluster state has in force. It does so for each
+// new view, under the trust policy of that view. An intervention therefore lasts only while the policy accepts its
+// signers.
+type interventionVerifier struct {
+	now    func() time.Time
+	logger *slog.Logger
+
+	// tags holds the unverified requests that were in force at the given version of the state.
+	tags    []cluster.TagRequest
+	version cluster.Version
+}
+
+// hasChanged reports whether the interventions in the state have changed since the last call of addTo.
+func (iv *interventionVerifier) hasChanged(snapshot *cluster.Snapshot) bool {
+	current := snapshot.Interventions()
+	if current.Version() == iv.version {
+		return false
+	}
+	isSame := func(a, b cluster.TagRequest) bool { return a.ID == b.ID && a.ModifyIndex == b.ModifyIndex }
+	if !slices.EqualFunc(current.List(), iv.tags, isSame) {
+		return true
+	}
+	iv.version = current.Version()
+	return false
+}
+
+// addTo adds the valid interventions to a new view. It calls newCheck only if the state has an intervention.
+func (iv *interventionVerifier) addTo(
+	view *verified.View, snapshot *cluster.Snapshot, newCheck func() (*claimcheck.RequestCheck, error),
+) {
+	iv.version = snapshot.Interventions().Version()
+	iv.tags = snapshot.Interventions().List()
+	view.Intervened.Index = snapshot.Index()
+	if len(iv.tags) == 0 {
 		return
 	}
-	check, err := v.requestCheck(record, cluster.ClockTolerance)
+	check, err := newCheck()
 	if err != nil { // View.TrustUnreadable reports that
 		return
 	}
-	interventions := map[string][]verified.Intervention{}
-	for i := range v.interventionTags {
-		q := &v.interventionTags[i]
+	valid := map[string]verified.Interventions{}
+	for i := range iv.tags {
+		q := &iv.tags[i]
 		isKnown := func(o verified.Intervention) bool { return o.HasSubjectOf(q.Intervention()) }
-		if slices.ContainsFunc(interventions[q.Deployment], isKnown) || view.Deployments[q.Deployment] == nil {
+		if slices.ContainsFunc(valid[q.Deployment], isKnown) || view.Deployments[q.Deployment] == nil {
 			continue
 		}
-		if o, isValid := v.verifyIntervention(*check, q); isValid {
-			interventions[q.Deployment] = append(interventions[q.Deployment], o)
+		if o, isValid := iv.verify(*check, q); isValid {
+			valid[q.Deployment] = append(valid[q.Deployment], o)
 		}
 	}
-	for name, list := range interventions {
+	for name, list := range valid {
 		for a := view.Deployments[name]; a != nil; a = a.Previous {
 			a.Interventions = list
 		}
 	}
-	view.Intervened = slices.Sorted(maps.Keys(interventions))
+	view.Intervened.Deployments = slices.Sorted(maps.Keys(valid))
 }
 
-// verifyIntervention reports whether enough signers have valid tags for the intervention that q requests.
-func (v *Verifier) verifyIntervention(
+// verify reports whether enough signers have valid tags for the intervention that q requests.
+func (iv *interventionVerifier) verify(
 	check claimcheck.RequestCheck, q *cluster.TagRequest,
 ) (verified.Intervention, bool) {
 	o := verified.Intervention{Intervention: q.Intervention(), Since: q.BeganAt}
 	need := 1
-	for i := range v.interventionTags {
-		other := &v.interventionTags[i]
+	for i := range iv.tags {
+		other := &iv.tags[i]
 		if other.Deployment != q.Deployment || other.Intervention() != o.Intervention {
 			continue
 		}
 		check.Time = other.CreatedAt // the intervention lasts longer than its tags are valid
 		tag, needed, err := check.VerifyRecord(other)
-		if err == nil && v.config.Now().Sub(other.CreatedAt) < cluster.RunRequestAge {
+		if err == nil && iv.now().Sub(other.CreatedAt) < cluster.RunRequestAge {
 			err = checkTaggedCommit(&check, other.Deployment, tag.Commit) // later, that commit may no longer be known
 		}
 		if err != nil {
-			v.config.Logger.Warn("a tag does not count", "tag", other.Tag, "reason", err)
+			iv.logger.Warn("a tag does not count", "tag", other.Tag, "reason", err)
 			continue
 		}
 		need = max(need, needed)
@@ -69,20 +97,4 @@ func (v *Verifier) verifyIntervention(
 	slices.Sort(o.Signers)
 	o.Signers = slices.Compact(o.Signers)
 	return o, len(o.Signers) >= need
-}
-
-// followInterventions publishes a new view if the interventions in the state differ from those that addInterventions
-// has last read. It writes nothing, so it also works while the node cannot accept claims.
-func (v *Verifier) followInterventions() error {
-	snapshot := v.config.State.Read()
-	version := snapshot.TagRequestsVersion()
-	if v.View() == nil || version == v.interventionsOf {
-		return nil
-	}
-	isSame := func(a, b cluster.TagRequest) bool { return a.ID == b.ID && a.ModifyIndex == b.ModifyIndex }
-	if slices.EqualFunc(snapshot.InterventionsInForce(), v.interventionTags, isSame) {
-		v.interventionsOf = version
-		return nil
-	}
-	return v.publish(v.Record(), nil)
 }

@@ -46,7 +46,10 @@ func (c *onCall) propose(requests ...cluster.TagRequest) {
 	for _, q := range requests {
 		c.apply(c.now, &cluster.RequestRun{Request: q})
 	}
-	if err := c.followInterventions(); err != nil {
+	if !c.interventions.hasChanged(c.state.Read()) {
+		return
+	}
+	if err := c.publish(c.Record(), nil); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -54,10 +57,11 @@ func (c *onCall) propose(requests ...cluster.TagRequest) {
 // want checks the node's view of shop, and the number of replicas that the node would accept.
 func (c *onCall) want(when string, inMaintenance bool, replicas int) {
 	c.t.Helper()
-	a := c.View().Scaled().Deployments["shop"]
-	if got := a.Desired.Service("web").Replicas; a.InMaintenance() != inMaintenance || got != replicas {
+	a := c.View().Intervened.Scale(c.View()).Deployments["shop"]
+	isOn := a.Interventions.HasMaintenance()
+	if got := a.Desired.Service("web").Replicas; isOn != inMaintenance || got != replicas {
 		c.t.Errorf("%s: maintenance is %t with %d replicas, want %t with %d",
-			when, a.InMaintenance(), got, inMaintenance, replicas)
+			when, isOn, got, inMaintenance, replicas)
 	}
 	limits := c.View().Limits("shop", "web")
 	if slices.ContainsFunc(limits, func(l verified.Limit) bool { return l.Replicas > 2 }) != (replicas > 1) {
@@ -85,12 +89,12 @@ func TestInterventionNeedsItsSigners(t *testing.T) {
 	log := c.log
 	c.reopen()
 	c.replay(log...)
-	if !c.View().MissesIntervention(c.state.Read()) {
+	if !c.View().Intervened.IsBehind(c.state.Read()) {
 		t.Error("the first view after a restart would end the maintenance")
 	}
 	c.propose(c.record(c.alice, "maintenance/shop/off/1"))
 	c.want("a month later, after a restart", true, 4)
-	if c.View().MissesIntervention(c.state.Read()) {
+	if c.View().Intervened.IsBehind(c.state.Read()) {
 		t.Error("the view is still behind the state")
 	}
 	c.propose(c.record(c.bob, "maintenance/shop/off/2"))

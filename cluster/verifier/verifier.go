@@ -97,11 +97,9 @@ type Verifier struct {
 	retired  retiredClaims // read by an earlier step, and still needed
 	// collected is the newest evidence segment for which collectObjects has run. unarchived holds the
 	// objects that it found neither in the state nor in a segment.
-	collected  cluster.Segment
-	unarchived map[signing.Hash]bool
-	// interventionTags holds the unverified tags that the state had in force at the version interventionsOf.
-	interventionTags []cluster.TagRequest
-	interventionsOf  cluster.Version
+	collected     cluster.Segment
+	unarchived    map[signing.Hash]bool
+	interventions interventionVerifier
 
 	mu          sync.Mutex // guards the fields below
 	record      *Record
@@ -171,6 +169,7 @@ func Open(config Config) (*Verifier, error) {
 		wake: make(chan struct{}, 1), reanchorRequests: make(chan reanchorRequest), reported: map[string]bool{},
 		compiled: map[contentKey]*compiled{}, problem: record.Checkpoint.problem(),
 	}
+	v.interventions = interventionVerifier{now: config.Now, logger: config.Logger}
 	v.contacts.restore(record.Heard, config.Now())
 	refused, err := v.journal.Read()
 	if err != nil { // not fatal, because verification does not depend on the journal
@@ -288,7 +287,11 @@ func (v *Verifier) Run(ctx context.Context) error {
 	desired.Prepare() // compile the Compose schema now, so that it does not delay the first deployment, on the leader and again on the followers
 	for {
 		changed := v.config.State.Changed()
-		err := cmp.Or(v.stepIfWritable(ctx), v.followInterventions())
+		err := v.stepIfWritable(ctx)
+		// Interventions need no disk, so they also apply while the node cannot accept claims.
+		if v.View() != nil && v.interventions.hasChanged(v.config.State.Read()) {
+			err = cmp.Or(err, v.publish(v.Record(), nil))
+		}
 		var retry <-chan time.Time
 		switch {
 		case diskstore.IsDiskFault(err):

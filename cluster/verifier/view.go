@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -67,7 +68,9 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.viewOutdated(view, &record)
 	blockRollbacksAfterTakeOver(view)
 	blockRollbacksToLostPorts(view)
-	v.addInterventions(view, &record, v.config.State.Read())
+	v.interventions.addTo(view, v.config.State.Read(), func() (*claimcheck.RequestCheck, error) {
+		return v.requestCheck(&record, cluster.ClockTolerance)
+	})
 	view.Found = foundData(view, v.config.State.Read())
 	view = view.WithDefaultBackups(defaultRecoveryKeys(v.config.Objects, &record))
 	view = withoutReplaced(view, v.config.State.Read(), v.config.Now)

@@ -76,7 +76,7 @@ func resumeOther(
 		}
 		return cli.WithHint(fmt.Errorf("%s has several scaled services", d.DisplayName()),
 			"Name one of them:\n"+strings.Join(commands, "\n"))
-	case d.RolledBackOnRequest:
+	case d.Outcome.State == status.OutcomeWithdrawn:
 		return s.reviewRequest(ctx, client, r, &request{action: signing.ActionRetry})
 	}
 	return fmt.Errorf("%s is not in maintenance, scaled or rolled back", d.DisplayName())

@@ -10,6 +10,5 @@ rules:
 unsigned_commits: wait
 cloud_metadata: restricted
 service_names: environment
-rollback_approvals: 1
-downgrade_approvals: 1
+emergency_approvals: 1
 combine_approvals: true

@@ -10,8 +10,7 @@ rules:
 unsigned_commits: wait
 cloud_metadata: restricted
 service_names: environment
-rollback_approvals: 1
-downgrade_approvals: 1
+emergency_approvals: 1
 combine_approvals: true
 # The signature on a merge commit approves all commits that it merges.
 history: first-parent

@@ -29,6 +29,7 @@ revoked:
 allow:
   - {deployment: shop, environments: [prod], privileges: ["domain:shop.example.com"]}
 unsigned_commits: wait
+emergency_approvals: 1
 rollback_approvals: 1
 downgrade_approvals: 1
 history: every-commit
