@@ -371,8 +371,8 @@ func (j *patchJob) printHint(ctx context.Context, out io.Writer) {
 	}
 }
 
-// run writes the patch to out, and everything else to notes.
-func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
+// collectProblems completes the problems with those that need the clone, and limits them to the job's scope.
+func (j *patchJob) collectProblems(ctx context.Context, notes io.Writer) error {
 	for _, p := range j.clusters {
 		if err := j.requireCommits(ctx, p.needs); err != nil {
 			return err
@@ -390,6 +390,14 @@ func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
 	}
 	for _, note := range leftOut {
 		fmt.Fprintln(notes, note)
+	}
+	return nil
+}
+
+// run writes the patch to out, and everything else to notes.
+func (j *patchJob) run(ctx context.Context, out, notes io.Writer) error {
+	if err := j.collectProblems(ctx, notes); err != nil {
+		return err
 	}
 	menu, err := newRemedyMenu(j.tree, j.clusters, j.otherWaits)
 	if err != nil {
