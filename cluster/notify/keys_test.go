@@ -39,6 +39,10 @@ func TestStoredKeys(t *testing.T) {
 					Services: []status.Service{
 						{Name: "web", MissingURLs: &status.MissingURLs{Since: at, Percent: 25, Reason: text}},
 					},
+					Interventions: []status.Intervention{
+						{Action: signing.ActionMaintenance, Tag: "maintenance/c/on/1"},
+						{Action: signing.ActionScale, Service: "web", Replicas: 3, Tag: "scale/c/web/3/1"},
+					},
 					Actions: []status.Action{{Tag: "exec/c/db/1", Reason: text, Review: text}}},
 			},
 			Nodes: []status.Node{
@@ -108,14 +112,21 @@ invalid/c invalid 0100000000000000000000000000000000000000
 job/a/bad failed 2026-03-01T12:00:00Z
 job/a/good Complete
 leader absent 2026-03-01T12:00:00Z
+maintenance/a off
+maintenance/b off
+maintenance/c maintenance/c/on/1
 missing-urls/c/web 25% since 2026-03-01T12:00:00Z
 node/n4 down 2026-03-01T12:00:00Z
 node/n5 ready
 pending/waits awaiting p
 policy/a Suspect t
 policy/b PolicyOutdated t
+reminder/c/ maintenance/c/on/1
 repository refused unsigned h
 request/exec/c/db/1 awaiting
+scale/a off
+scale/b off
+scale/c scale/c/web/3/1
 upgrade/n1 given-up v2
 upgrade/n2 failed v2
 upgrade/n3 done
