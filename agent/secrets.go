@@ -95,7 +95,7 @@ type replicaFiles struct {
 // encrypted file is unusable. Other errors can be retried.
 func (k *secretKeeper) provide(ctx context.Context, a action, spec *engine.ContainerSpec) error {
 	c := &a.service.Container
-	env, files, err := k.open(ctx, a)
+	env, files, err := k.openAnyRevision(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -117,6 +117,26 @@ func (k *secretKeeper) provide(ctx context.Context, a action, spec *engine.Conta
 		spec.Secrets = append(spec.Secrets, engine.SecretMount{Source: paths[i], Target: c.Secrets[i].Target})
 	}
 	return nil
+}
+
+// openAnyRevision is like open. If the files are unusable, it tries the earlier revisions with the same spec, which
+// have the same values. A commit that only damages a file changes no spec, so no rollout rejects it.
+func (k *secretKeeper) openAnyRevision(ctx context.Context, a action) (map[string]string, []SecretFile, error) {
+	env, files, err := k.open(ctx, a)
+	if _, isUnusable := errors.AsType[*retry.FinalError](err); !isUnusable {
+		return env, files, err
+	}
+	name := a.service.Name
+	hash := a.service.SpecHash
+	for {
+		if a.accepted = a.accepted.Previous.WithSpec(name, hash); a.accepted == nil {
+			return nil, nil, err
+		}
+		a.service = a.accepted.Desired.Service(name)
+		if env, files, err := k.open(ctx, a); err == nil {
+			return env, files, nil
+		}
+	}
 }
 
 // open returns a replica's secret variables and files.

@@ -257,7 +257,7 @@ func copied(t *testing.T, c *stage.Cluster, recipient string) {
 }
 
 // altered pushes a secret file that was modified without SOPS. Status must report the MAC mismatch,
-// and the containers of shop must keep running.
+// the containers of shop must keep running, and they must be able to restart.
 func altered(t *testing.T, c *stage.Cluster) {
 	before := containers(c, "shop")
 	path := "deployments/shop/token.sops.txt"
@@ -266,25 +266,18 @@ func altered(t *testing.T, c *stage.Cluster) {
 	if bad == good {
 		t.Fatal("the test's tampering did not change the value")
 	}
-	commit := c.Commit(map[string]string{path: bad})
+	c.Commit(map[string]string{path: bad})
 	c.Push()
 	c.Eventually(patience, "status to report the error in shop", func(st *status.Status) (bool, string) {
-		d := stage.Deployment(st, "shop")
-		said := ""
-		for _, s := range d.Services {
-			said += s.Reason
-			for _, r := range s.Replicas {
-				said += " " + r.Reason
-			}
-		}
-		said += d.Reason
-		return d.Revision != commit && strings.Contains(said, "the MAC does not match"), stage.Summary(st)
+		isMismatch := func(f status.IgnoredField) bool { return strings.Contains(f.Message, "the MAC does not match") }
+		return slices.ContainsFunc(stage.Deployment(st, "shop").Ignored, isMismatch), stage.Summary(st)
 	}, c.Any())
 	for _, id := range before {
 		if !slices.Contains(containers(c, "shop"), id) {
 			t.Errorf("container %s was stopped", id)
 		}
 	}
+	c.Any().Obey(c.Repo, "jaco audit review shop/file --restart --sign")
 	c.Deploy(map[string]string{path: good})
 }
 

@@ -93,7 +93,7 @@ func (f *DifferenceFinder) check(name string, revision *desired.Deployment, deri
 		isReported := slices.ContainsFunc(unreadable, func(n desired.Note) bool { return n.File == file.Path })
 		if err != nil && !isReported {
 			unreadable = append(unreadable,
-				desired.Note{File: file.Path, Message: "new replicas cannot start: " + err.Error()})
+				desired.Note{File: file.Path, Message: "new replicas may fail to start: " + err.Error()})
 		}
 		return plain
 	}
