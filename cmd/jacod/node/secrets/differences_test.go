@@ -87,7 +87,8 @@ func TestWarnsIfDeploymentIsNoReader(t *testing.T) {
 	f.wantDifferences("")
 	f.key = rig.Must[*identity.UnitKey](t)(identity.DeriveUnitKey(bytes.Repeat([]byte{1}, identity.UnitSecretBytes), "blog"))
 	warnings := f.differences()
-	if len(warnings) != 1 || !strings.Contains(warnings[0].Message, "new replicas may fail to start: the file is not encrypted to") {
+	if len(warnings) != 1 ||
+		!strings.Contains(warnings[0].Message, "new replicas may fail to start: the file is not encrypted to") {
 		t.Errorf("warnings %q", warnings)
 	}
 }
