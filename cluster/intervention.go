@@ -50,7 +50,7 @@ func (q *TagRequest) requestedAt() time.Time {
 	return slices.MinFunc([]time.Time{q.SignedAt, q.CreatedAt.Truncate(time.Second)}, time.Time.Compare)
 }
 
-// settleIntervention begins the intervention of the new request q if it has enough signers.
+// settleIntervention puts the new request q in force if it has enough signers.
 func (t *applier) settleIntervention(q *TagRequest) error {
 	rivals := slices.DeleteFunc(tagRequests().list(t.tables, allRecords()), func(o TagRequest) bool {
 		return o.Deployment != q.Deployment || o.Refused != "" || !o.Intervention().HasSubjectOf(q.Intervention())

@@ -128,7 +128,7 @@ func distinctFiles(d *Deployment) map[EncryptedFile]bool {
 	return files
 }
 
-// digest returns the digest that stands for the file's content in a spec hash.
+// digest returns the digest that a spec hash uses instead of the file's content.
 func (e *EncryptedFile) digest() []byte {
 	if e.Digest != "" {
 		return []byte(e.Digest)

@@ -49,7 +49,7 @@ func (o Intervention) End() Intervention {
 	return Intervention{Action: o.Action, Service: o.Service, Ends: true}
 }
 
-// HasSubjectOf reports whether one of the two interventions of a deployment would replace the other.
+// HasSubjectOf reports whether two interventions of a deployment have the same action and service.
 func (o Intervention) HasSubjectOf(other Intervention) bool { return o.End() == other.End() }
 
 // InterventionOf returns the intervention in the name of a tag. It returns the zero value for any other name.

@@ -38,7 +38,8 @@ func (p planner) addPlans(ctx context.Context, groups []reviewGroup) {
 	}
 	files, err := p.files(ctx, head, folders)
 	plans := map[planKey]*dryrun.Plan{}
-	if err == nil && p.branch.Node != nil && !p.branch.Node.Partial && !p.isOffline {
+	nodeCanPlan := p.branch.Node != nil && !p.branch.Node.Partial && !p.isOffline
+	if err == nil && nodeCanPlan {
 		plans[planKey{}], _ = cli.PlanOnNode(ctx, p.global, files) // an offline plan replaces it
 	}
 	for i := range groups {

@@ -104,7 +104,7 @@ func (s *reviewSession) unseenError(ctx context.Context, client *rpc.Client, sub
 }
 
 // checkRemote returns an error if another remote of the clone is the cluster's repository. The cluster's status does
-// not show the approvals of a pull request, so a tag that went to a fork would remain unnoticed.
+// not show the approvals of a pull request, so a tag pushed to a fork would remain unnoticed.
 func (s *reviewSession) checkRemote(ctx context.Context, st *status.Status) error {
 	remote := s.repo.Remote(ctx)
 	matching := localgit.RemotesFor(ctx, s.repo.Dir, st.Sync.Repo)

@@ -93,10 +93,11 @@ func (b *inbox) review(ctx context.Context) error {
 			}
 		}
 		wasIgnored := s.yes && (b.wasSkipped || b.wasRepeated)
+		hasPrinted := b.wasOffered || b.wasSkipped || b.wasListed
 		switch {
 		case (b.wasOffered || wasIgnored) && !b.wasSigned:
 			return errNotSigned
-		case !b.wasOffered && !b.wasSkipped && !b.wasListed && !hasRequests:
+		case !hasPrinted && !hasRequests:
 			fmt.Fprintln(s.out, "Nothing to approve. `jaco status sync` shows the state of the repository.")
 		}
 		s.printWaiting(b.approved)

@@ -59,7 +59,8 @@ func (c *Clone) FetchUpstream(ctx context.Context) { c.fetcher.FetchUpstream(ctx
 func (c *Clone) FetchDeployed(ctx context.Context, accepted signing.Hash) (BranchTip, error) {
 	isFresh := c.Fetch(ctx)
 	tip, err := c.Branch(ctx, c.TrackingRef(ctx, c.deployed))
-	if err == nil && !isFresh && !accepted.IsZero() && !c.Contains(ctx, tip.Commit, accepted) {
+	mayBeBehind := !isFresh && !accepted.IsZero()
+	if err == nil && mayBeBehind && !c.Contains(ctx, tip.Commit, accepted) {
 		c.FetchAgain(ctx)
 		tip, err = c.Branch(ctx, c.TrackingRef(ctx, c.deployed))
 	}
